@@ -8,8 +8,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use flamelake_testkit::certificates::TestCertificateAuthority;
-use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
-use flamelake_testkit::{EtcdProcess, SkipKind, skip};
+use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
+use flamelake_testkit::{EtcdProcess, MissingTestPrerequisite, report_skipped_test};
 
 use crate::wire::TcpProxy;
 use crate::{Client, Server, ServerOptions};
@@ -40,11 +40,19 @@ impl Tmpfs {
             Ok(output) if output.status.success() => Some(Self(folder.to_owned())),
             Ok(output) => {
                 let error = String::from_utf8_lossy(&output.stderr);
-                skip(test_name, SkipKind::Machine, format!("cannot mount a file system\n{}", error.trim()));
+                report_skipped_test(
+                    test_name,
+                    MissingTestPrerequisite::Machine,
+                    format!("cannot mount a file system\n{}", error.trim()),
+                );
                 None
             }
             Err(error) => {
-                skip(test_name, SkipKind::Machine, format!("cannot mount a file system\n{error}"));
+                report_skipped_test(
+                    test_name,
+                    MissingTestPrerequisite::Machine,
+                    format!("cannot mount a file system\n{error}"),
+                );
                 None
             }
         }
@@ -135,9 +143,9 @@ impl Cluster {
         let flags = [
             "storage.backend=s3".to_owned(),
             format!("storage.s3.endpoint={}", s3.endpoint()),
-            format!("storage.s3.bucket-name={BUCKET}"),
-            format!("storage.s3.access-key-id={ACCESS_KEY}"),
-            format!("storage.s3.secret-access-key={SECRET_KEY}"),
+            format!("storage.s3.bucket-name={TEST_S3_BUCKET_NAME}"),
+            format!("storage.s3.access-key-id={TEST_S3_ACCESS_KEY}"),
+            format!("storage.s3.secret-access-key={TEST_S3_SECRET_KEY}"),
             "storage.s3.force-path-style=true".to_owned(),
             format!("ring.etcd.endpoints={}", endpoints.join(",")),
             "ring.instance-addr=127.0.0.1".to_owned(),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use flamelake_testkit::{shared_path, tools};
+use flamelake_testkit::{shared_test_data_path_or_skip, tools};
 use serde_json::Value;
 
 use crate::Server;
@@ -26,8 +26,8 @@ impl GoldenScenarios {
     ///
     /// Fails if a line of `golden-wrong.tsv` matches no recorded query.
     pub fn find(test_name: &str) -> anyhow::Result<Option<Self>> {
-        let Some(folder) = shared_path(test_name, "golden") else { return Ok(None) };
-        if tools::find_program(test_name, "python3", &["--version"]).is_none() {
+        let Some(folder) = shared_test_data_path_or_skip(test_name, "golden") else { return Ok(None) };
+        if tools::find_program_or_skip_test(test_name, "python3", &["--version"]).is_none() {
             return Ok(None);
         }
         let folder = folder.canonicalize()?;

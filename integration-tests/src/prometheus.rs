@@ -28,7 +28,9 @@ pub type Samples = BTreeMap<String, Vec<(i64, f64)>>;
 impl Prometheus {
     /// Starts a Prometheus without scrape targets. If it is not installed, reports a skip and returns `None`.
     pub async fn start(test_name: &str) -> anyhow::Result<Option<Self>> {
-        let Some(program) = tools::find_program(test_name, "prometheus", &["--version"]) else { return Ok(None) };
+        let Some(program) = tools::find_program_or_skip_test(test_name, "prometheus", &["--version"]) else {
+            return Ok(None);
+        };
         let folder = tempfile::Builder::new().prefix("flamelake-prometheus-").tempdir()?;
         std::fs::write(folder.path().join("prometheus.yml"), "scrape_configs: []\n")?;
         let port = free_port();

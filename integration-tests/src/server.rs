@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_testkit::{SkipKind, free_port, skip};
+use flamelake_testkit::{MissingTestPrerequisite, free_port, report_skipped_test};
 
 use crate::Client;
 
@@ -139,9 +139,9 @@ impl Server {
             run("mount", &arguments, server.folder.path())
         });
         if let Err(error) = mounted {
-            skip(
+            report_skipped_test(
                 "a test on a file system of its own",
-                SkipKind::Machine,
+                MissingTestPrerequisite::Machine,
                 format!("cannot mount a file system\n{error}"),
             );
             return Ok(None);

@@ -24,8 +24,8 @@ async fn bad_profiles_are_the_callers_fault() -> anyhow::Result<()> {
     let now = now_ns();
     let good = cpu_profile("main 1", now);
     let hour = 3_600_000_000_000;
-    let wrong_count = ProfileBuilder::cpu().stack("a", &[1, 2]).time_ns(now).gzip();
-    let twice = ProfileBuilder::new(&[("inuse", "count"); 2]).stack("a", &[1, 2]).time_ns(now).gzip();
+    let wrong_count = ProfileBuilder::cpu().add_sample("a", &[1, 2]).time_ns(now).gzip();
+    let twice = ProfileBuilder::new(&[("inuse", "count"); 2]).add_sample("a", &[1, 2]).time_ns(now).gzip();
     let bomb = gzip(&vec![0; 64 << 20], 9);
     let long = "v".repeat(2049);
     let cases: Vec<Case<'_>> = vec![

@@ -60,9 +60,10 @@ async fn profiles_of_dotnet_and_node_have_their_names_series_and_times() -> anyh
     let message = "Invalid column name. ".repeat(120);
     // The profile's timestamp is the end of the profiled minute, as in the profiles of Datadog's Node.js library.
     let profile = ProfileBuilder::cpu().time_ns(start_ns + MINUTE_NS).duration_ns(MINUTE_NS);
-    let profile = (0..50)
-        .fold(profile, |all, object| all.sample(frames, &[2], |one| _ = one.label("object id", &object.to_string())));
-    let profile = profile.sample(frames, &[1], |one| _ = one.label("exception message", &message));
+    let profile = (0..50).fold(profile, |all, object| {
+        all.add_sample_with_labels(frames, &[2], |one| _ = one.label("object id", &object.to_string()))
+    });
+    let profile = profile.add_sample_with_labels(frames, &[1], |one| _ = one.label("exception message", &message));
     let start = chrono::DateTime::from_timestamp_nanos(start_ns).to_rfc3339();
     let event = json!({"tags_profiler": "service:shop", "start": start}).to_string().into_bytes();
     // Replace the builder's default file name `main.go`, which would make the server treat this as a Go profile.
@@ -87,14 +88,15 @@ async fn profiles_of_dotnet_and_node_have_their_names_series_and_times() -> anyh
 async fn tags_kinds_spans_and_the_tenant_arrive() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
     let profile = |types| ProfileBuilder::new(types).time_ns(now_ns() - 60_000_000_000);
-    let cpu = profile(&[("cpu-time", "nanoseconds"), ("cpu-samples", "count")]).stack("other", &[30, 1]);
+    let cpu = profile(&[("cpu-time", "nanoseconds"), ("cpu-samples", "count")]).add_sample("other", &[30, 1]);
     let locks =
-        |delay| profile(&[("contentions", "count"), ("delay", "nanoseconds")]).stack("lock", &[1, delay]).gzip();
+        |delay| profile(&[("contentions", "count"), ("delay", "nanoseconds")]).add_sample("lock", &[1, delay]).gzip();
     let parts = [
         ("metrics.json", b"[]".to_vec()),
         (
             "profile.pprof",
-            cpu.sample("work", &[70, 1], |sample| _ = sample.numeric_label("span id", -2)).encode_uncompressed(),
+            cpu.add_sample_with_labels("work", &[70, 1], |sample| _ = sample.numeric_label("span id", -2))
+                .encode_uncompressed(),
         ),
         ("delta-block.pprof", locks(5)),
         ("delta-mutex.pprof", locks(6)),

@@ -35,7 +35,7 @@ fn run(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str], folder: &Path) 
 }
 
 fn sources() -> PathBuf {
-    flamelake_testkit::package_dir().join("clients/native")
+    flamelake_testkit::cargo_package_dir().join("clients/native")
 }
 
 /// Reads the GNU build id of an ELF file with `readelf`.
@@ -176,7 +176,7 @@ pub(crate) fn compile(who: &str, folder: &Path, language: &str) -> anyhow::Resul
         _ => ("go", vec!["build", "-ldflags=-B=gobuildid", "-o", &out, "hot.go"]),
     };
     let probe = if compiler == "go" { "version" } else { "--version" };
-    let Some(compiler) = tools::find_program(who, compiler, &[probe]) else { return Ok(None) };
+    let Some(compiler) = tools::find_program_or_skip_test(who, compiler, &[probe]) else { return Ok(None) };
     ensure!(Path::new(&source("hot.c")).exists(), "the sources are there");
     run(compiler, &arguments, &sources)?;
     Ok(Some(file))
@@ -223,7 +223,7 @@ pub(crate) struct DwzBinary {
 /// Compiles the C++ sample and runs `dwz`, which moves the debug information that two binaries share into a supplementary file, as Linux
 /// distributions do.
 pub(crate) fn shrink_with_dwz(who: &str, folder: &Path, flags: &[&str]) -> anyhow::Result<Option<DwzBinary>> {
-    let Some(dwz) = tools::find_program(who, "dwz", &["--version"]) else { return Ok(None) };
+    let Some(dwz) = tools::find_program_or_skip_test(who, "dwz", &["--version"]) else { return Ok(None) };
     let Some(file) = compile(who, folder, "cpp")? else { return Ok(None) };
     let frames = addr2line(&file, &sample_addresses(&file, "flame")?)?;
     ensure!(frames.values().any(|frames| frames.len() > 1), "nothing was inlined: the test asks too little");

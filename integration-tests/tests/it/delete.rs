@@ -76,7 +76,7 @@ async fn nothing_is_left_of_what_was_deleted() -> anyhow::Result<()> {
     let tree = query_cpu_tree(&client, "{}", TimeRange::around_now()).await?;
     ensure!(tree.keys().eq(["main", "main;later", "main;other"]), "{tree:?}");
     // Modification times use the real clock even if the test runs with a shifted clock, so subtract the shift.
-    let requested = receipt["requested_at_ms"].as_i64().context("a time")? - 1000 * tools::clock_shift_s();
+    let requested = receipt["requested_at_ms"].as_i64().context("a time")? - 1000 * tools::faked_clock_offset_seconds();
     let since = SystemTime::UNIX_EPOCH + Duration::from_millis(requested.try_into()?);
     let left = remains(&server.data_folder(), "no-service", "secret_function", since)?;
     ensure!(left.is_empty(), "{left:?}");

@@ -15,7 +15,7 @@ const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
 const MINUTE_NS: i64 = 60_000_000_000;
 
 fn file(path: &str) -> PathBuf {
-    flamelake_testkit::package_dir().join("..").join(path)
+    flamelake_testkit::cargo_package_dir().join("..").join(path)
 }
 
 /// The output of `duckdb/sums.py`, summed over all blocks.
@@ -68,10 +68,11 @@ async fn push_round(server: &Server, round: i64) -> anyhow::Result<BTreeMap<Stri
             let time_ns = now_ns() - (round * 10 + at) * MINUTE_NS;
             let n = (round + 1) * 1000 + at * 10 + number as i64;
             let cpu = format!("main;serve;work{at} {n}0000000\nmain;serve {at}0000000\nmain;gc;work{at} 10000000");
-            let heap = ProfileBuilder::heap().time_ns(time_ns).sample("main;alloc", &[1, 64, 1, n], |s| {
-                s.label("arena", if at % 2 == 0 { "a" } else { "b" }).span(at as u64);
-            });
-            (cpu_profile(&cpu, time_ns), heap.stack("main;gone", &[5, 320, 0, 0]).gzip())
+            let heap =
+                ProfileBuilder::heap().time_ns(time_ns).add_sample_with_labels("main;alloc", &[1, 64, 1, n], |s| {
+                    s.label("arena", if at % 2 == 0 { "a" } else { "b" }).span(at as u64);
+                });
+            (cpu_profile(&cpu, time_ns), heap.add_sample("main;gone", &[5, 320, 0, 0]).gzip())
         });
         let (cpu, heap): (Vec<_>, Vec<_>) = profiles.unzip();
         *pushed.entry(service.to_owned()).or_default() += cpu.len() as i64;

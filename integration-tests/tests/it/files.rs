@@ -97,7 +97,8 @@ async fn every_way_in_reads_a_file_alike() -> anyhow::Result<()> {
 /// `perf script`.
 #[tokio::test]
 async fn real_files_keep_their_totals() -> anyhow::Result<()> {
-    let Some(files) = flamelake_testkit::shared_path("real_files_keep_their_totals", "field/files") else {
+    let Some(files) = flamelake_testkit::shared_test_data_path_or_skip("real_files_keep_their_totals", "field/files")
+    else {
         return Ok(());
     };
     let server = Server::start(ServerOptions::new().flag("distributor.ingestion-rate-limit-mb=0")).await?;

@@ -49,7 +49,7 @@ async fn push_version(
             ];
             let steps = steps.into_iter().chain([("page;shop.load", pages), ("page;shop.render", 2.0 * pages)]);
             steps.fold(ProfileBuilder::cpu(), |all, (step, cost)| {
-                all.stack(&format!("main.main;shop.{step}"), &[(cost * 3e3) as i64 * 10_000_000])
+                all.add_sample(&format!("main.main;shop.{step}"), &[(cost * 3e3) as i64 * 10_000_000])
             })
         };
         let pod = format!("{service}-{pod}");
@@ -101,8 +101,8 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     for pod in ["a", "b"] {
         let heap = |cell: i64| {
             let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 1 << 19);
-            heap.stack("main.main;store.cache", &[(cell + 151).min(40) << 22])
-                .stack("main.main;store.remember", &[(cell + 151) << 20])
+            heap.add_sample("main.main;store.cache", &[(cell + 151).min(40) << 22])
+                .add_sample("main.main;store.remember", &[(cell + 151) << 20])
         };
         push_cells(&client, &[("__name__", "memory"), ("service_name", "sessions"), ("pod", pod)], -150..0, heap)
             .await?;
@@ -110,7 +110,7 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     let blocked = |_| {
         ProfileBuilder::new(&[("goroutineleak", "count")])
             .period("goroutineleak", "count", 1)
-            .stack("mail.send;runtime.gopark", &[2])
+            .add_sample("mail.send;runtime.gopark", &[2])
     };
     push_cells(&client, &[("__name__", "goroutine_leak"), ("service_name", "mail")], -2..0, blocked).await?;
 
@@ -230,7 +230,7 @@ async fn a_young_service_is_too_early_for_leaks_and_not_checked() -> anyhow::Res
     let client = server.client();
     let heap = |cell: i64| {
         let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 1 << 19);
-        heap.stack("main.main;store.remember", &[(cell + 40) << 24])
+        heap.add_sample("main.main;store.remember", &[(cell + 40) << 24])
     };
     let labels = [("__name__", "memory"), ("service_name", "sessions")];
     push_cells(&client, &labels, -2..0, heap).await?;
@@ -260,10 +260,10 @@ async fn a_finding_and_its_evidence_name_the_caller_of_a_little_known_library() 
             let own = ["parse", "save", "price"]
                 .into_iter()
                 .fold(ProfileBuilder::cpu().source_file("shop/order.go"), |all, step| {
-                    all.stack(&format!("main.main;shop.{step}"), &samples(2))
+                    all.add_sample(&format!("main.main;shop.{step}"), &samples(2))
                 });
             own.source_file("example.org/rules@v1.2.0/run.go")
-                .stack("main.main;shop.price;example.org/rules.Run", &samples(library_cost))
+                .add_sample("main.main;shop.price;example.org/rules.Run", &samples(library_cost))
         };
         push_cells(
             &client,
@@ -314,7 +314,9 @@ async fn push_steady(
     stacks: &[(&str, i64)],
 ) -> anyhow::Result<()> {
     let profile = |_| {
-        stacks.iter().fold(ProfileBuilder::cpu(), |all, (stack, seconds)| all.stack(stack, &[seconds * 1_000_000_000]))
+        stacks
+            .iter()
+            .fold(ProfileBuilder::cpu(), |all, (stack, seconds)| all.add_sample(stack, &[seconds * 1_000_000_000]))
     };
     push_cells(client, &[("__name__", "process_cpu"), ("service_name", service), ("version", version)], cells, profile)
         .await

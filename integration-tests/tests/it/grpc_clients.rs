@@ -30,7 +30,7 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
     let mut pusher = PusherServiceClient::connect(server.url()).await?;
     let labels = [("__name__", "process_cpu"), ("service_name", "generated"), ("pod", "p")];
     let pushed_ns = now_ns();
-    let spans = ProfileBuilder::cpu().time_ns(pushed_ns - 1).sample("main;b", &[5], |s| {
+    let spans = ProfileBuilder::cpu().time_ns(pushed_ns - 1).add_sample_with_labels("main;b", &[5], |s| {
         s.span(7);
     });
     let profiles = vec![(cpu_profile("main;a 1\nmain 2", pushed_ns), ""), (spans.gzip(), "")];
@@ -112,7 +112,8 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn grpcurl_lists_describes_and_calls() -> anyhow::Result<()> {
-    let Some(grpcurl) = tools::find_program("grpcurl_lists_describes_and_calls", "grpcurl", &["-version"]) else {
+    let Some(grpcurl) = tools::find_program_or_skip_test("grpcurl_lists_describes_and_calls", "grpcurl", &["-version"])
+    else {
         return Ok(());
     };
     let server = Server::start(ServerOptions::new()).await?;

@@ -38,7 +38,7 @@ async fn run_shop(server: &Server, start_ms: i64, hours: i64) -> anyhow::Result<
     for (pod, region, version, cores) in [("a", "eu", "1", 1), ("b", "us", "", 3)] {
         let profile = |minute: i64| {
             let time_ms = start_ms + minute * MINUTE_MS + minute / 60 % 2;
-            let profile = ProfileBuilder::cpu().stack("main;work", &[cores * 60_000_000_000]);
+            let profile = ProfileBuilder::cpu().add_sample("main;work", &[cores * 60_000_000_000]);
             (profile.time_ns(time_ms * 1_000_000).duration_ns(60_000_000_000).encode_uncompressed(), "")
         };
         let labels = [
@@ -228,7 +228,7 @@ async fn a_year_of_sums_does_not_expire_unseen() -> anyhow::Result<()> {
 
     // Push one recent profile that is far larger than all sums, so that the sums are only a small share of the stored bytes.
     let stacks = (0..40_000_u64).map(|at| format!("main;{:x}", at.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
-    let large = stacks.fold(ProfileBuilder::cpu(), |profile, stack| profile.stack(&stack, &[1])).time_ns(now_ns());
+    let large = stacks.fold(ProfileBuilder::cpu(), |profile, stack| profile.add_sample(&stack, &[1])).time_ns(now_ns());
     let labels = [("__name__", "process_cpu"), ("service_name", "large")];
     push(&server.client(), &push_request(&labels, vec![(large.encode_uncompressed(), "")])).await??;
     server.flush().await?;
@@ -253,7 +253,7 @@ async fn a_full_disk_is_freed_by_sums_that_keep_every_value() -> anyhow::Result<
             let mut profile = ProfileBuilder::cpu().time_ns(days_ago(day) * 1_000_000).duration_ns(1_000_000_000);
             for at in 0..2000_u64 {
                 let value = ((pod * 2000 + at + 1).pow(2).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 24) as i64;
-                profile = profile.stack(&format!("main;f{at}"), &[value]);
+                profile = profile.add_sample(&format!("main;f{at}"), &[value]);
                 total += value;
             }
             let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", &pod.to_string())];
@@ -270,7 +270,7 @@ async fn a_full_disk_is_freed_by_sums_that_keep_every_value() -> anyhow::Result<
     let labels = [("__name__", "process_cpu"), ("service_name", "new")];
     let request = push_request(
         &labels,
-        vec![(ProfileBuilder::cpu().stack("main", &[1]).time_ns(now_ns()).encode_uncompressed(), "")],
+        vec![(ProfileBuilder::cpu().add_sample("main", &[1]).time_ns(now_ns()).encode_uncompressed(), "")],
     );
     wait_until("room for a push", async || Ok(push(&server.client(), &request).await?.is_ok())).await?;
     let read = reading(&server, "", days_ago(15), days_ago(5)).await?;

@@ -28,15 +28,17 @@ async fn ids_in_selectors_select_samples_and_make_no_series() -> anyhow::Result<
     let time_ns = now_ns() - 120_000_000_000;
     let profile = ProfileBuilder::cpu()
         .time_ns(time_ns)
-        .sample("otel", &[1], |s| _ = s.label("span_id", "b7ad6b7169203331").label("trace_id", TRACE))
-        .sample("dd", &[2], |s| _ = s.label("span id", "4100000000000000001").label("local root span id", "52"))
-        .sample("dd", &[4], |s| _ = s.label("span id", "52").label("local root span id", "52"))
-        .stack("rest", &[8]);
+        .add_sample_with_labels("otel", &[1], |s| _ = s.label("span_id", "b7ad6b7169203331").label("trace_id", TRACE))
+        .add_sample_with_labels("dd", &[2], |s| {
+            _ = s.label("span id", "4100000000000000001").label("local root span id", "52")
+        })
+        .add_sample_with_labels("dd", &[4], |s| _ = s.label("span id", "52").label("local root span id", "52"))
+        .add_sample("rest", &[8]);
     let labels = [("__name__", "process_cpu"), ("service_name", "s")];
     push(&client, &push_request(&labels, vec![(profile.gzip(), "")])).await??;
     ingest(&client, "s{profile_id=53995c3f42cd8ad8}", time_ns, "named 16").await?;
     // Older releases stored the span ids of Datadog's tracer as series labels, which this push imitates.
-    let old = ProfileBuilder::cpu().time_ns(time_ns).stack("old", &[32]).gzip();
+    let old = ProfileBuilder::cpu().time_ns(time_ns).add_sample("old", &[32]).gzip();
     push(&client, &push_request(&[labels[0], labels[1], ("local root span id", "52")], vec![(old, "")])).await??;
     let range = TimeRange::around_now();
     for place in ["head", "block"] {

@@ -109,7 +109,9 @@ async fn what_is_wrong_is_told_and_counted() -> anyhow::Result<()> {
 /// Replays complete requests that were captured from the Node SDK.
 #[tokio::test]
 async fn what_the_node_sdk_sends_is_taken() -> anyhow::Result<()> {
-    let Some(shared) = flamelake_testkit::shared_dir("what_the_node_sdk_sends_is_taken") else { return Ok(()) };
+    let Some(shared) = flamelake_testkit::shared_test_data_dir_or_skip("what_the_node_sdk_sends_is_taken") else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     for kind in ["wall", "heap"] {
         let file = |end: &str| shared.join(format!("corpus/captures/nodejs-0.6.4-ingest-pprof-{kind}.{end}"));

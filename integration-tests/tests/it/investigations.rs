@@ -58,14 +58,14 @@ async fn fill(client: &Client) -> anyhow::Result<()> {
                 let of = |builder: ProfileBuilder| builder.source_file("shop/server.go").time_ns(time);
                 let profile =
                     stacks.iter().fold(of(ProfileBuilder::cpu().duration_ns(10 * SECOND)), |all, (stack, cost)| {
-                        all.stack(stack, &[*cost])
+                        all.add_sample(stack, &[*cost])
                     });
                 cpu.push((profile.gzip(), ""));
                 // Everything allocated is still in use, with one byte per nanosecond of CPU time.
                 let values = |cost: i64| [cost / 1_000, cost, cost / 1_000, cost];
                 let profile = stacks
                     .iter()
-                    .fold(of(ProfileBuilder::heap()), |all, (stack, cost)| all.stack(stack, &values(*cost)));
+                    .fold(of(ProfileBuilder::heap()), |all, (stack, cost)| all.add_sample(stack, &values(*cost)));
                 heap.push((profile.gzip(), ""));
             }
             for (name, profiles) in [("process_cpu", cpu), ("memory", heap)] {
@@ -283,7 +283,7 @@ async fn every_tool_reads_one_core_in_a_week_and_in_a_month() -> anyhow::Result<
     let server = Server::start(ServerOptions::new().high_rate_limits().flag("validation.reject-older-than=0")).await?;
     let now = now_ns();
     let profile =
-        |time| ProfileBuilder::cpu().duration_ns(10 * SECOND).time_ns(time).stack("main;work", &[10 * SECOND]);
+        |time| ProfileBuilder::cpu().duration_ns(10 * SECOND).time_ns(time).add_sample("main;work", &[10 * SECOND]);
     for days in [29, 6, 0] {
         let profiles = (1..=5).map(|minutes| (profile(now - days * DAY - minutes * MINUTE).gzip(), ""));
         let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", "a")];

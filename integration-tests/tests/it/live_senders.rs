@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{CPU, TimeRange, query_tree};
 use flamelake_integration_tests::{Server, ServerOptions};
-use flamelake_testkit::{SkipKind, skip, tools};
+use flamelake_testkit::{MissingTestPrerequisite, report_skipped_test, tools};
 use serde_json::json;
 
 /// The longest that a sender may run. It is killed as soon as all its profiles have arrived.
@@ -103,7 +103,7 @@ impl Drop for Sender {
 }
 
 fn client(path: &str) -> PathBuf {
-    flamelake_testkit::package_dir().join("clients").join(path)
+    flamelake_testkit::cargo_package_dir().join("clients").join(path)
 }
 
 /// The folder `<target>/clients`, where `scripts/lib/install-tools.sh test` installs the SDKs. The test binary is in
@@ -115,12 +115,12 @@ fn clients_dir() -> anyhow::Result<PathBuf> {
 /// Returns whether `program` can be run and the SDK at `sdk` exists, and otherwise reports a skip. `make test` installs the SDK with
 /// `installer`.
 fn has_sdk(who: &str, program: &str, installer: &str, sdk: &Path) -> bool {
-    if tools::find_program(who, program, &["--version"]).is_none() {
+    if tools::find_program_or_skip_test(who, program, &["--version"]).is_none() {
         return false;
     }
     let is_installed = sdk.exists();
     if !is_installed {
-        tools::skip_not_installed(who, installer, format!("the SDK is not installed in {}", sdk.display()));
+        tools::skip_test_for_missing_tool(who, installer, format!("the SDK is not installed in {}", sdk.display()));
     }
     is_installed
 }
@@ -191,12 +191,16 @@ async fn the_java_agent_pushes() -> anyhow::Result<()> {
 /// Builds the program in `clients/go`. If Go is missing or the build fails, reports a skip and returns `None`.
 fn go_client() -> anyhow::Result<Option<PathBuf>> {
     let who = "the_go_sdk_pushes";
-    let Some(go) = tools::find_program(who, "go", &["version"]) else { return Ok(None) };
+    let Some(go) = tools::find_program_or_skip_test(who, "go", &["version"]) else { return Ok(None) };
     let binary = clients_dir()?.join("goclient");
     let built = Command::new(go).args(["build", "-o"]).arg(&binary).arg(".").current_dir(client("go")).output()?;
     if !built.status.success() {
         let errors = String::from_utf8_lossy(&built.stderr);
-        skip(who, SkipKind::Tool, format!("the client with the Go SDK does not build\n{errors}"));
+        report_skipped_test(
+            who,
+            MissingTestPrerequisite::Tool,
+            format!("the client with the Go SDK does not build\n{errors}"),
+        );
         return Ok(None);
     }
     Ok(Some(binary))

@@ -29,7 +29,7 @@ const TOOLS: [&str; 11] = [
 ];
 
 fn client(name: &str) -> PathBuf {
-    flamelake_testkit::package_dir().join("clients").join(name)
+    flamelake_testkit::cargo_package_dir().join("clients").join(name)
 }
 
 fn text(output: &Output) -> String {
@@ -162,7 +162,7 @@ async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
     let target = test.ancestors().nth(3).context("a test lies in deps/")?;
     let program = target.join("clients/inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
     if !program.is_file() {
-        tools::skip_not_installed("the_inspector_calls_a_tool", "npm", "the MCP Inspector is not installed");
+        tools::skip_test_for_missing_tool("the_inspector_calls_a_tool", "npm", "the MCP Inspector is not installed");
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

@@ -58,7 +58,7 @@ impl ShiftedClock {
     pub(crate) fn shift(&self, days: i64) -> anyhow::Result<()> {
         let new = self.folder.path().join("new");
         let file = self.folder.path().join("clock");
-        fs::write(&new, format!("{:+}\n", days * DAY_S + tools::clock_shift_s()))?;
+        fs::write(&new, format!("{:+}\n", days * DAY_S + tools::faked_clock_offset_seconds()))?;
         Ok(fs::rename(new, file)?)
     }
 }

@@ -52,8 +52,8 @@ fn expect_cost(report: &Value, expected: f64) -> anyhow::Result<()> {
 async fn push_one_core(client: &Client, labels: &[(&str, &str)], start: i64, count: i64) -> anyhow::Result<()> {
     let profile = |at: i64| {
         let cpu = ProfileBuilder::cpu()
-            .stack("main.run;json.Encode", &[9 * SECOND + at])
-            .stack("main.run", &[6 * SECOND - at]);
+            .add_sample("main.run;json.Encode", &[9 * SECOND + at])
+            .add_sample("main.run", &[6 * SECOND - at]);
         (cpu.time_ns(start + at * 15 * SECOND).duration_ns(15 * SECOND).gzip(), "")
     };
     let labels = [&[("__name__", "process_cpu")], labels].concat();
@@ -63,7 +63,7 @@ async fn push_one_core(client: &Client, labels: &[(&str, &str)], start: i64, cou
 /// Pushes a real JFR recording four times. The recording's duration is rewritten to half of its CPU time, so that it represents two busy
 /// cores.
 async fn push_jfr(client: &Client, start: i64) -> anyhow::Result<()> {
-    let folder = flamelake_testkit::package_dir().join("testdata/profiles");
+    let folder = flamelake_testkit::cargo_package_dir().join("testdata/profiles");
     let expected: Value = serde_json::from_slice(&std::fs::read(folder.join("expected.json"))?)?;
     let length = expected["java.jfr.gz"]["types"][CPU]["total"].as_i64().context("the CPU time of the recording")? / 2;
     let mut recording = flamelake_testkit::profile::gunzip(&std::fs::read(folder.join("java.jfr.gz"))?);
@@ -125,7 +125,7 @@ async fn two_cores_cost_the_same_in_pprof_jfr_and_otlp() -> anyhow::Result<()> {
     push_jfr(&client, start).await?;
     push_otlp(&client, start).await?;
     let wall = ProfileBuilder::new(&[("wall", "nanoseconds")])
-        .stack("main.run", &[30 * SECOND])
+        .add_sample("main.run", &[30 * SECOND])
         .time_ns(start)
         .duration_ns(15 * SECOND);
     push(&client, &push_request(&[("__name__", "wall"), ("service_name", "pprof")], vec![(wall.gzip(), "")])).await??;

@@ -35,11 +35,11 @@ fn inlining_report(program: &Path, profile: Option<&str>) -> anyhow::Result<Stri
 #[tokio::test]
 async fn go_inlines_what_our_profile_says_is_hot() -> anyhow::Result<()> {
     let who = "go_inlines_what_our_profile_says_is_hot";
-    if tools::find_program(who, "go", &["version"]).is_none() {
+    if tools::find_program_or_skip_test(who, "go", &["version"]).is_none() {
         return Ok(());
     }
     let folder = tempfile::tempdir()?;
-    let program = flamelake_testkit::package_dir().join("clients/go-hot");
+    let program = flamelake_testkit::cargo_package_dir().join("clients/go-hot");
     let built = folder.path().join("hot").display().to_string();
     expect_success(go(&program, &["build", "-o", &built, "."])?)?;
     let own = folder.path().join("cpu.pb.gz");

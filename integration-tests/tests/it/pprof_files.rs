@@ -39,9 +39,10 @@ async fn a_file_says_when_its_data_were_taken() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let start = now_ns() - 60 * SECOND;
     for at in [start, start + 10 * SECOND] {
-        let profile = ProfileBuilder::cpu().time_ns(at).duration_ns(10 * SECOND).sample("main;a", &[1], |s| {
-            s.label("thread", "1");
-        });
+        let profile =
+            ProfileBuilder::cpu().time_ns(at).duration_ns(10 * SECOND).add_sample_with_labels("main;a", &[1], |s| {
+                s.label("thread", "1");
+            });
         store(&server, "shop", "process_cpu", profile.folded_stacks("main;b 2").gzip()).await?;
     }
     for _ in ["head", "block"] {
@@ -57,9 +58,9 @@ async fn a_file_says_when_its_data_were_taken() -> anyhow::Result<()> {
 async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     // The mapping claims to have functions, but its locations have none.
-    let native = ProfileBuilder::cpu().mapping("/usr/bin/shop", "", 0x1000, 0x9000, true).time_ns(now_ns());
+    let native = ProfileBuilder::cpu().add_binary_mapping("/usr/bin/shop", "", 0x1000, 0x9000, true).time_ns(now_ns());
     store(&server, "native", "process_cpu", native.folded_stacks("@0x1100;@0x1200 3\n@0x1100 1").gzip()).await?;
-    let mixed = ProfileBuilder::cpu().mapping("/usr/bin/shop", "", 0x1000, 0x9000, false).time_ns(now_ns());
+    let mixed = ProfileBuilder::cpu().add_binary_mapping("/usr/bin/shop", "", 0x1000, 0x9000, false).time_ns(now_ns());
     store(&server, "mixed", "process_cpu", mixed.folded_stacks("@0x1100;main;@0x1200 5").gzip()).await?;
     for place in ["head", "block"] {
         let client = server.client();
@@ -81,7 +82,9 @@ async fn addresses_without_functions_are_seen_everywhere() -> anyhow::Result<()>
 /// Uses files from public repositories. The expected totals were computed from the files themselves.
 #[tokio::test]
 async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
-    let Some(files) = flamelake_testkit::shared_path("real_files_have_their_true_totals", "field/files") else {
+    let Some(files) =
+        flamelake_testkit::shared_test_data_path_or_skip("real_files_have_their_true_totals", "field/files")
+    else {
         return Ok(());
     };
     let index = std::fs::read_to_string(files.join("INDEX.tsv"))?;

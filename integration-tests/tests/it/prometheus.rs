@@ -219,7 +219,9 @@ async fn refusals_and_borders_are_those_of_prometheus() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn promtool_asks_as_it_asks_prometheus() -> anyhow::Result<()> {
-    let Some(promtool) = tools::find_program("promtool_asks", "promtool", &["--version"]) else { return Ok(()) };
+    let Some(promtool) = tools::find_program_or_skip_test("promtool_asks", "promtool", &["--version"]) else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new()).await?;
     let base = base_s();
     // The installed promtool is from Prometheus 2, which rejects label names that need quoting in Prometheus 3.
@@ -306,7 +308,8 @@ fn share(part: &str, whole: &str, name: &str) -> String {
 
 #[tokio::test]
 async fn an_alert_over_the_share_of_a_function_fires() -> anyhow::Result<()> {
-    let Some(program) = tools::find_program("an_alert_over_the_share", "prometheus", &["--version"]) else {
+    let Some(program) = tools::find_program_or_skip_test("an_alert_over_the_share", "prometheus", &["--version"])
+    else {
         return Ok(());
     };
     let server = Server::start(ServerOptions::new().multitenant()).await?;

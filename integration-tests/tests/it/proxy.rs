@@ -61,7 +61,7 @@ fn configuration(locations: &str, port: u16) -> String {
 
 #[tokio::test]
 async fn routes_work_below_a_path() -> anyhow::Result<()> {
-    let Some(program) = tools::find_program(WHO, "nginx", &["-v"]) else { return Ok(()) };
+    let Some(program) = tools::find_program_or_skip_test(WHO, "nginx", &["-v"]) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = Server::start(ServerOptions::new().flag("server.path-prefix=/kept")).await?;
     let url = server.url();
@@ -96,7 +96,7 @@ async fn expect_web_ui(base: &str) -> anyhow::Result<()> {
         let found = page.url().clone();
         let html = page.text().await?;
         let Some(script) = html.split('"').find(|part| part.ends_with(".js")) else {
-            tools::skip_not_installed(WHO, "npm", "the web UI is not built (make web)");
+            tools::skip_test_for_missing_tool(WHO, "npm", "the web UI is not built (make web)");
             return Ok(());
         };
         let script: Url = found.join(script).context("the address of the script")?;
@@ -108,7 +108,7 @@ async fn expect_web_ui(base: &str) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn users_of_a_proxy_are_not_operators() -> anyhow::Result<()> {
-    let Some(program) = tools::find_program("users_of_a_proxy_are_not_operators", "nginx", &["-v"]) else {
+    let Some(program) = tools::find_program_or_skip_test("users_of_a_proxy_are_not_operators", "nginx", &["-v"]) else {
         return Ok(());
     };
     let folder = tempfile::tempdir()?;

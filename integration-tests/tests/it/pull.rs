@@ -27,10 +27,12 @@ impl Drop for Service {
 
 /// Builds and starts a Go service, and returns it with its URL. If Go is missing, reports a skip and returns `None`.
 fn service() -> anyhow::Result<Option<(Service, String)>> {
-    let Some(go) = tools::find_program("what_curl_pulls_is_pushed", "go", &["version"]) else { return Ok(None) };
+    let Some(go) = tools::find_program_or_skip_test("what_curl_pulls_is_pushed", "go", &["version"]) else {
+        return Ok(None);
+    };
     let folder = tempfile::tempdir()?;
     let program = folder.path().join("gopull");
-    let sources = flamelake_testkit::package_dir().join("clients/go-pull");
+    let sources = flamelake_testkit::cargo_package_dir().join("clients/go-pull");
     let built = Command::new(go).args(["build", "-o"]).arg(&program).arg(".").current_dir(sources).output()?;
     ensure!(built.status.success(), "not built: {}", String::from_utf8_lossy(&built.stderr));
     let mut child = Command::new(&program).arg(SECONDS_MAX).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;

@@ -30,7 +30,7 @@ async fn send(client: &Client, series: &str, profiles: impl Iterator<Item = Prof
 /// Builds a CPU profile that starts at `time`, lasts `seconds` and keeps `cores` cores busy.
 fn cpu(time: i64, seconds: i64, cores: i64) -> ProfileBuilder {
     let profile = ProfileBuilder::cpu().time_ns(time * SECOND).duration_ns(seconds * SECOND);
-    if cores == 0 { profile } else { profile.stack("main;work", &[cores * seconds * SECOND]) }
+    if cores == 0 { profile } else { profile.add_sample("main;work", &[cores * seconds * SECOND]) }
 }
 
 async fn reading(client: &Client, kind: &str, service: &str) -> anyhow::Result<Value> {
@@ -88,13 +88,13 @@ async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
     let start = start();
     let heap = |at: i64| ProfileBuilder::heap().time_ns((start + 15 * at) * SECOND);
     send(&client, "process_cpu shop a", (0..3).map(|minute| cpu(start + 60 * minute, 10, 1))).await?;
-    send(&client, "memory shop a", [heap(0).stack("main;load", &[1, 400, 1, 400])].into_iter()).await?;
+    send(&client, "memory shop a", [heap(0).add_sample("main;load", &[1, 400, 1, 400])].into_iter()).await?;
     let folded = |at: i64| format!("/ingest?name=script.cpu&from={}&until={}", start + at, start + at + 10);
     client.post(&folded(0), &[], b"main;work 1000".to_vec()).await?;
     let before = listings(&client, start).await?;
 
     send(&client, "process_cpu shop a", (0..18).filter(|at| at % 6 != 0).map(|at| cpu(start + 10 * at, 10, 0))).await?;
-    send(&client, "memory shop a", (1..4).map(|at| heap(at).stack("main;load", &[1, 400, 0, 0]))).await?;
+    send(&client, "memory shop a", (1..4).map(|at| heap(at).add_sample("main;load", &[1, 400, 0, 0]))).await?;
     send(&client, "process_cpu asleep b", [cpu(start, 10, 0)].into_iter()).await?;
     let (status, _, answer) = client.post(&folded(10), &[], Vec::new()).await?;
     ensure!(status == 200 && answer.is_empty());
@@ -126,7 +126,7 @@ async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().high_rate_limits()).await?;
     let client = server.client();
     let start = start();
-    let pool = || ProfileBuilder::new(&[("opened", "count"), ("open", "count")]).stack("main;dial", &[30, 7]);
+    let pool = || ProfileBuilder::new(&[("opened", "count"), ("open", "count")]).add_sample("main;dial", &[30, 7]);
     let query = |name: &str, at: i64| format!("name={name}&from={}&until={}", start + at, start + at + 10);
     for at in [0, 10, 20] {
         let config = json!({ "open": { "aggregation": "average" }, "opened": { "aggregation": "sum" } });
@@ -171,7 +171,8 @@ async fn push_subtracts_the_files_of_one_process() -> anyhow::Result<()> {
         [("3", 0, 9000, 100), ("1", 1, 9000, 400), ("2", 2, 9000, 700), ("0", 3, 200, 100)]
     {
         let profile = ProfileBuilder::heap().time_ns((start + 30 * at) * SECOND);
-        let profile = profile.stack("main;startup", &[1, startup, 0, 0]).stack("main;serve", &[served, served, 1, 64]);
+        let profile =
+            profile.add_sample("main;startup", &[1, startup, 0, 0]).add_sample("main;serve", &[served, served, 1, 64]);
         std::fs::write(folder.path().join(format!("heap.{name}.pb")), profile.gzip())?;
     }
     let path = folder.path().to_str().context("a path")?;
@@ -202,7 +203,8 @@ async fn an_import_keeps_rates_and_averages() -> anyhow::Result<()> {
     let goroutines = (0..16).map(|at| {
         let mut profile = ProfileBuilder::new(&[("goroutine", "count")]).time_ns((start - 20 + 15 * at) * SECOND);
         for (handler, count) in [("cart", 12), ("export", if at % 4 == 0 { 40 } else { 0 })] {
-            profile = profile.sample("main;serve", &[count], |sample| _ = sample.label("handler", handler));
+            profile =
+                profile.add_sample_with_labels("main;serve", &[count], |sample| _ = sample.label("handler", handler));
         }
         profile
     });

@@ -69,14 +69,16 @@ fn note<'a>(report: &'a Value, kind: &str) -> &'a str {
 /// profiled for 10 s of each minute.
 async fn push_rhythms(minutes: &Minutes) -> anyhow::Result<()> {
     for at in 0..16 {
-        let shop = ProfileBuilder::cpu().stack("main.run;json.Encode", &[9 * SECOND]);
-        let shop = shop.sample("main.run;main.cart", &[6 * SECOND], |sample| _ = sample.span(1 + u64::from(at > 1)));
+        let shop = ProfileBuilder::cpu().add_sample("main.run;json.Encode", &[9 * SECOND]);
+        let shop = shop.add_sample_with_labels("main.run;main.cart", &[6 * SECOND], |sample| {
+            _ = sample.span(1 + u64::from(at > 1))
+        });
         minutes.push(["process_cpu", "shop", "a"], at * 15, 15, shop).await?;
     }
     for at in 0..4 {
-        let bank = ProfileBuilder::cpu().stack("main.run;json.Encode", &[5 * SECOND]);
+        let bank = ProfileBuilder::cpu().add_sample("main.run;json.Encode", &[5 * SECOND]);
         minutes
-            .push(["process_cpu", "bank", "b"], at * 60, 10, bank.stack("main.run;main.pay", &[15 * SECOND]))
+            .push(["process_cpu", "bank", "b"], at * 60, 10, bank.add_sample("main.run;main.pay", &[15 * SECOND]))
             .await?;
     }
     Ok(())
@@ -138,7 +140,7 @@ async fn functions_of_two_rhythms_add_up_to_the_total() -> anyhow::Result<()> {
     let nothing = other.get("?query=cpu&include=series,functions,tree").await?;
     ensure!(nothing["profile_types"] == json!([]) && nothing["total"]["profiles"] == 0, "{nothing}");
     other
-        .push(["process_cpu", "mail", "c"], 0, 240, ProfileBuilder::cpu().stack("json.Encode", &[240 * SECOND]))
+        .push(["process_cpu", "mail", "c"], 0, 240, ProfileBuilder::cpu().add_sample("json.Encode", &[240 * SECOND]))
         .await?;
     let both =
         Minutes { client: server.tenant("one|two"), ..other }.get("?query=cpu&include=functions&limit=1").await?;
@@ -204,23 +206,23 @@ fn goroutines() -> ProfileBuilder {
 async fn push_states(minutes: &Minutes) -> anyhow::Result<()> {
     for at in 0..4 {
         let cart = "main.serve;runtime.chanrecv1;runtime.gopark";
-        let sdk = goroutines().sample(cart, &[12], |sample| _ = sample.label("handler", "cart"));
-        let mut sdk = sdk.stack("runtime.bgsweep;runtime.goparkunlock;runtime.gopark", &[3]);
+        let sdk = goroutines().add_sample_with_labels(cart, &[12], |sample| _ = sample.label("handler", "cart"));
+        let mut sdk = sdk.add_sample("runtime.bgsweep;runtime.goparkunlock;runtime.gopark", &[3]);
         if at == 0 {
             let export = "main.export;sync.runtime_Semacquire;runtime.gopark";
-            sdk = sdk.sample(export, &[40], |sample| _ = sample.label("handler", "export"));
+            sdk = sdk.add_sample_with_labels(export, &[40], |sample| _ = sample.label("handler", "export"));
         }
         let second = at * 60;
         minutes.push(["goroutines", "sdk", "a"], second, 0, sdk).await?;
         minutes
-            .push(["goroutine", "alloy", "b"], second, 0, goroutines().stack("main.leak;runtime.gopark", &[9000]))
+            .push(["goroutine", "alloy", "b"], second, 0, goroutines().add_sample("main.leak;runtime.gopark", &[9000]))
             .await?;
         for name in ["goroutines", "goroutine"] {
-            minutes.push([name, "twice", "c"], second, 0, goroutines().stack("main.serve", &[5])).await?;
+            minutes.push([name, "twice", "c"], second, 0, goroutines().add_sample("main.serve", &[5])).await?;
         }
         let heap = ProfileBuilder::new(&[("inuse_space", "bytes")]);
         let heap =
-            heap.period(if at < 2 { "space" } else { "inuse_space" }, "bytes", 1).stack("main.cache", &[64 * MIB]);
+            heap.period(if at < 2 { "space" } else { "inuse_space" }, "bytes", 1).add_sample("main.cache", &[64 * MIB]);
         minutes.push(["memory", "moved", "d"], second, 0, heap).await?;
     }
     Ok(())
@@ -288,7 +290,9 @@ async fn a_kind_covers_the_states_of_all_agents_once() -> anyhow::Result<()> {
             "{ambiguous}"
         );
     }
-    minutes.push(["memory", "freed", "e"], 0, 15, ProfileBuilder::heap().stack("main.load", &[1, MIB, 0, 0])).await?;
+    minutes
+        .push(["memory", "freed", "e"], 0, 15, ProfileBuilder::heap().add_sample("main.load", &[1, MIB, 0, 0]))
+        .await?;
     let freed = minutes.get("?query=memory%7Bservice_name%3D%22freed%22%7D").await?;
     ensure!(freed["total"]["text"] == "0B" && freed["total"]["profiles"] == 1, "{freed}");
     Ok(())

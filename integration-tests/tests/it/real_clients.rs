@@ -14,7 +14,7 @@ use flamelake_api::querier::v1::SelectMergeProfileRequest;
 use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree};
 use flamelake_integration_tests::client::{RpcResult, gzip};
 use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_cpu};
-use flamelake_testkit::{SkipKind, skip, tools};
+use flamelake_testkit::{MissingTestPrerequisite, report_skipped_test, tools};
 use prost::Message as _;
 
 fn run(program: &str, args: &[&str]) -> anyhow::Result<Output> {
@@ -40,7 +40,7 @@ time.sleep(1)
 
 #[tokio::test]
 async fn the_python_sdk_pushes() -> anyhow::Result<()> {
-    if !tools::has_real_clock_or_skip("the_python_sdk_pushes") {
+    if !tools::check_real_clock_or_skip_test("the_python_sdk_pushes") {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -70,7 +70,7 @@ async fn wait_for_function(server: &Server, selector: &str, function: &str, clie
 
 /// Builds the program in `clients/rust` into `<target>/clients`. If the build fails, reports a skip and returns `None`.
 fn rust_client() -> anyhow::Result<Option<PathBuf>> {
-    let manifest = flamelake_testkit::package_dir().join("clients/rust/Cargo.toml");
+    let manifest = flamelake_testkit::cargo_package_dir().join("clients/rust/Cargo.toml");
     // The test binary is `<target>/release/deps/<name>`.
     let test = std::env::current_exe()?;
     let target = test.ancestors().nth(3).context("a test lies in deps/")?.join("clients");
@@ -79,9 +79,9 @@ fn rust_client() -> anyhow::Result<Option<PathBuf>> {
     let folder = target.to_string_lossy();
     let built = run(&cargo, &["build", "--quiet", "--locked", "--manifest-path", &manifest, "--target-dir", &folder])?;
     if !built.status.success() {
-        skip(
+        report_skipped_test(
             "the_rust_sdk_pushes",
-            SkipKind::Tool,
+            MissingTestPrerequisite::Tool,
             format!("the client with the Rust SDK does not build\n{}", text(&built)),
         );
         return Ok(None);
@@ -101,7 +101,7 @@ async fn the_rust_sdk_pushes() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
-    if tools::find_program("go_tool_pprof_reads_what_is_merged", "go", &["version"]).is_none() {
+    if tools::find_program_or_skip_test("go_tool_pprof_reads_what_is_merged", "go", &["version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -129,7 +129,7 @@ async fn go_tool_pprof_reads_what_is_merged() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn curl_asks() -> anyhow::Result<()> {
-    if tools::find_program("curl_asks", "curl", &["--version"]).is_none() {
+    if tools::find_program_or_skip_test("curl_asks", "curl", &["--version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

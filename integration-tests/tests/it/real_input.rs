@@ -179,7 +179,9 @@ async fn types(client: &Client) -> anyhow::Result<BTreeSet<String>> {
 
 #[tokio::test]
 async fn every_recording_is_taken_as_what_it_is() -> anyhow::Result<()> {
-    let Some(shared) = flamelake_testkit::shared_dir("every_recording_is_taken_as_what_it_is") else { return Ok(()) };
+    let Some(shared) = flamelake_testkit::shared_test_data_dir_or_skip("every_recording_is_taken_as_what_it_is") else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     let mut wrong = Vec::new();
     for (at, (file, transport, expected, expected_types)) in rows().into_iter().enumerate() {
@@ -198,7 +200,10 @@ async fn every_recording_is_taken_as_what_it_is() -> anyhow::Result<()> {
 /// Replays complete requests that were captured from the SDKs that use `Push`. Those of the Node SDK are in `ingest.rs`.
 #[tokio::test]
 async fn captured_pushes_are_taken_byte_for_byte() -> anyhow::Result<()> {
-    let Some(shared) = flamelake_testkit::shared_dir("captured_pushes_are_taken_byte_for_byte") else { return Ok(()) };
+    let Some(shared) = flamelake_testkit::shared_test_data_dir_or_skip("captured_pushes_are_taken_byte_for_byte")
+    else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     for capture in ["python-pyroscope-io-1.4.0", "rust-pyroscope-2.1.5"] {
         let file = |end: &str| shared.join(format!("corpus/captures/{capture}-push.PusherService-Push.{end}"));
@@ -233,7 +238,9 @@ async fn services(client: &Client, profile_type: &str) -> anyhow::Result<Vec<Str
 
 #[tokio::test]
 async fn what_else_the_table_says() -> anyhow::Result<()> {
-    let Some(shared) = flamelake_testkit::shared_dir("what_else_the_table_says") else { return Ok(()) };
+    let Some(shared) = flamelake_testkit::shared_test_data_dir_or_skip("what_else_the_table_says") else {
+        return Ok(());
+    };
     let server = Server::start(ServerOptions::new().for_golden_scenarios()).await?;
     let corpus = shared.join("corpus");
     let client = server.tenant("ebpf");

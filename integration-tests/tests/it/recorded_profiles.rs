@@ -31,7 +31,7 @@ struct Figures {
 type FunctionCosts = BTreeMap<String, (i64, i64)>;
 
 fn path(file: &str) -> PathBuf {
-    flamelake_testkit::package_dir().join("testdata/profiles").join(file)
+    flamelake_testkit::cargo_package_dir().join("testdata/profiles").join(file)
 }
 
 /// A recursive function counts once per stack in its total.
@@ -180,11 +180,12 @@ async fn allocations_show_their_class_and_do_not_pass_for_memory_in_use() -> any
 #[tokio::test]
 async fn a_difference_does_not_pass_for_a_profile() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let after = || ProfileBuilder::cpu().stack("main;price", &[240]);
-    let compared = after().sample("main;price", &[-360], |sample| _ = sample.label("pprof::base", "true"));
+    let after = || ProfileBuilder::cpu().add_sample("main;price", &[240]);
+    let compared =
+        after().add_sample_with_labels("main;price", &[-360], |sample| _ = sample.label("pprof::base", "true"));
     let (is_stored, printed) = push_bytes(&server, &compared.gzip())?;
     ensure!(!is_stored && printed.contains("-diff_base"), "{printed}");
-    let (is_stored, printed) = push_bytes(&server, &after().stack("main;tax", &[-360]).gzip())?;
+    let (is_stored, printed) = push_bytes(&server, &after().add_sample("main;tax", &[-360]).gzip())?;
     ensure!(is_stored && printed.contains("negative values"), "{printed}");
     Ok(())
 }

@@ -203,8 +203,8 @@ async fn a_rule_records_the_average_of_a_state() -> anyhow::Result<()> {
     let end_ms = (now_ns() / 1_000_000 / (STEP * 1000) + 3) * STEP * 1000;
     for (pod, cache, loads) in [("a", 100, [800, 0, 0, 0]), ("b", 300, [0; 4])] {
         let heap = |(load, before_ms): (i64, i64)| {
-            let heap = ProfileBuilder::heap().stack("main;cache", &[1, 1, 1, cache]);
-            let heap = heap.sample("main;load", &[0, 0, load.min(1), load], |sample| {
+            let heap = ProfileBuilder::heap().add_sample("main;cache", &[1, 1, 1, cache]);
+            let heap = heap.add_sample_with_labels("main;load", &[0, 0, load.min(1), load], |sample| {
                 sample.label("handler", "export");
             });
             (heap.time_ns((end_ms - before_ms) * 1_000_000).gzip(), "")

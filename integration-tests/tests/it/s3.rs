@@ -9,7 +9,7 @@ use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::random_stacks;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::EtcdProcess;
-use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
+use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
 use flamelake_testkit::s3_without_create::S3ProxyWithoutConditionalCreate;
 
 /// Returns options for a server that stores all its data in the S3 server at `endpoint`.
@@ -17,9 +17,9 @@ pub(crate) fn options(endpoint: &str) -> ServerOptions {
     let flags = [
         "storage.backend=s3".to_owned(),
         format!("storage.s3.endpoint={endpoint}"),
-        format!("storage.s3.bucket-name={BUCKET}"),
-        format!("storage.s3.access-key-id={ACCESS_KEY}"),
-        format!("storage.s3.secret-access-key={SECRET_KEY}"),
+        format!("storage.s3.bucket-name={TEST_S3_BUCKET_NAME}"),
+        format!("storage.s3.access-key-id={TEST_S3_ACCESS_KEY}"),
+        format!("storage.s3.secret-access-key={TEST_S3_SECRET_KEY}"),
         "storage.s3.insecure=true".to_owned(),
         "storage.s3.force-path-style=true".to_owned(),
         // A short flush interval keeps the test fast. The default for a log in a bucket is 250 ms.

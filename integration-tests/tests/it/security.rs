@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
 use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_cpu, push_request, server};
 use flamelake_testkit::certificates::TestCertificateAuthority;
-use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server};
+use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME};
 use flamelake_testkit::tools;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -159,8 +159,8 @@ async fn a_start_that_fails_tells_no_secret() -> anyhow::Result<()> {
         outputs.push(run(&[
             "--storage.backend=s3".to_owned(),
             format!("--storage.s3.endpoint={}", s3.endpoint()),
-            format!("--storage.s3.bucket-name={BUCKET}"),
-            format!("--storage.s3.access-key-id={ACCESS_KEY}"),
+            format!("--storage.s3.bucket-name={TEST_S3_BUCKET_NAME}"),
+            format!("--storage.s3.access-key-id={TEST_S3_ACCESS_KEY}"),
             format!("--storage.s3.secret-access-key={}", canary("s3")),
             "--storage.s3.insecure=true".to_owned(),
             "--storage.s3.force-path-style=true".to_owned(),
@@ -383,7 +383,7 @@ fn old_hello(minor: u8) -> Vec<u8> {
 async fn only_tls_1_2_and_1_3_with_forward_secrecy_and_authenticated_ciphers() -> anyhow::Result<()> {
     let who = "only_tls_1_2_and_1_3";
     let Some(authority) = TestCertificateAuthority::new(who) else { return Ok(()) };
-    let Some(openssl) = tools::find_program(who, "openssl", &["version"]) else { return Ok(()) };
+    let Some(openssl) = tools::find_program_or_skip_test(who, "openssl", &["version"]) else { return Ok(()) };
     let folder = tempfile::tempdir()?;
     let server = tls_server(folder.path(), &authority).await?;
     ensure!(server.client().get_status("/ready").await? == 200);

@@ -447,7 +447,7 @@ async fn several_tenants_are_grouped_and_filtered_by_their_label() -> anyhow::Re
     for (tenant, seconds) in [("a", 60), ("b", 10)] {
         let profile = |minute: i64| {
             ProfileBuilder::cpu()
-                .stack(&format!("main;of_{tenant}"), &[6_000_000_000])
+                .add_sample(&format!("main;of_{tenant}"), &[6_000_000_000])
                 .time_ns((now_ns() / 60_000_000_000 - minute) * 60_000_000_000)
         };
         let profiles = (5..15)

@@ -206,7 +206,7 @@ fn typed(script: &Path, python: &Path, server: &Server, keys: &str) -> anyhow::R
 async fn what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements() -> anyhow::Result<()> {
     let who = "what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements";
     let Some(python) = tools::find_python_with_module(who, "duckdb") else { return Ok(()) };
-    let Some(script) = tools::find_program(who, "script", &["--version"]) else { return Ok(()) };
+    let Some(script) = tools::find_program_or_skip_test(who, "script", &["--version"]) else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     push_cpu(&server.client(), "just-now", "main 1", now_ns()).await?;
     let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());

@@ -11,7 +11,9 @@ use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::{push, push_cpu};
 use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
-use flamelake_testkit::{iteration_count, package_dir, seeded_rng, shared_path, tools};
+use flamelake_testkit::{
+    cargo_package_dir, iteration_count_for_test_mode, seeded_rng, shared_test_data_path_or_skip, tools,
+};
 use prost::Message as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
@@ -34,7 +36,7 @@ fn run(server: &Server, words: &[&str]) -> anyhow::Result<String> {
         Command::new(binary_path()?)
             .args(words)
             .args(["--url", &server.url()])
-            .current_dir(package_dir().join("../scripts/generate")),
+            .current_dir(cargo_package_dir().join("../scripts/generate")),
     )
 }
 
@@ -94,7 +96,7 @@ fn ensure_same(ours: &Table, theirs: &Table, what: &str) -> anyhow::Result<()> {
 /// Compares the server's filtered results with those of `go tool pprof`. That tool reads only pprof files, so it gets the server's
 /// unfiltered export of each file.
 async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()> {
-    if tools::find_program(who, "go", &["version"]).is_none() {
+    if tools::find_program_or_skip_test(who, "go", &["version"]).is_none() {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;
@@ -115,7 +117,7 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
             .flat_map(|name| name.split(|char: char| !char.is_ascii_alphabetic()))
             .filter(|word| word.len() > 2)
             .collect();
-        for round in 0..iteration_count(6, 60) {
+        for round in 0..iteration_count_for_test_mode(6, 60) {
             if round == 3 {
                 server.flush().await?;
             }
@@ -169,14 +171,17 @@ async fn random_filters_give_what_pprof_gives() -> anyhow::Result<()> {
     let own =
         ["java.jfr.gz", "node.cpuprofile", "py-spy.speedscope.json"].map(|name| format!("testdata/profiles/{name}"));
     let files = own.iter().map(String::as_str).chain([SHOP, "../crates/values/formats/testdata/xdebug.out"]);
-    compare_with_pprof("random_filters_give_what_pprof_gives", files.map(|file| package_dir().join(file)).collect())
-        .await
+    compare_with_pprof(
+        "random_filters_give_what_pprof_gives",
+        files.map(|file| cargo_package_dir().join(file)).collect(),
+    )
+    .await
 }
 
 #[tokio::test]
 async fn random_filters_give_what_pprof_gives_for_the_corpus() -> anyhow::Result<()> {
     let who = "random_filters_give_what_pprof_gives_for_the_corpus";
-    let Some(corpus) = shared_path(who, "corpus") else { return Ok(()) };
+    let Some(corpus) = shared_test_data_path_or_skip(who, "corpus") else { return Ok(()) };
     let files = [
         "pprof/rust-cpu.pb.gz",
         "more/pprof/dotnet-pprof-211.pb.gz",
@@ -190,7 +195,7 @@ async fn random_filters_give_what_pprof_gives_for_the_corpus() -> anyhow::Result
 #[tokio::test]
 async fn own_code_leads_to_the_line_and_a_tenant_can_correct_it() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    push_file(&server, &package_dir().join(SHOP), "shop")?;
+    push_file(&server, &cargo_package_dir().join(SHOP), "shop")?;
     let own = || run(&server, &["top", "shop", "--own", "--output=csv"]);
     ensure!(own()?.lines().count() > 3 && own()?.lines().skip(1).all(|row| row.starts_with("main.")), "{}", own()?);
     let listing = run(&server, &["list", "shop", "search"])?;

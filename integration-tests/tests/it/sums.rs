@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
-use flamelake_testkit::{ProfileBuilder, iteration_count, seeded_rng};
+use flamelake_testkit::{ProfileBuilder, iteration_count_for_test_mode, seeded_rng};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -43,12 +43,15 @@ fn draw_fleet(random: &mut StdRng, midnight_ms: i64) -> Vec<Pushed> {
 
 async fn send(servers: &[Server], profiles: &[Pushed], with_states: bool) -> anyhow::Result<()> {
     let encode = |it: &Pushed| {
-        let profile =
-            ProfileBuilder::cpu().stack("main;parse", &it.costs[..1]).sample("main;save", &it.costs[1..], |extras| {
+        let profile = ProfileBuilder::cpu().add_sample("main;parse", &it.costs[..1]).add_sample_with_labels(
+            "main;save",
+            &it.costs[1..],
+            |extras| {
                 if it.service == "mixed" {
                     extras.label("route", "save");
                 }
-            });
+            },
+        );
         (profile.time_ns(it.time_ms * 1_000_000).duration_ns(it.duration_ms * 1_000_000).encode_uncompressed(), "")
     };
     for server in servers {
@@ -79,7 +82,7 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
         (r#"service_name="mixed""#, |it| it.service == "mixed"),
         (r#"pod=~"1|2""#, |it| [1, 2].contains(&it.pod)),
     ];
-    for _ in 0..iteration_count(60, 600) {
+    for _ in 0..iteration_count_for_test_mode(60, 600) {
         let mut reach =
             || [random.random_range(HOUR_MS..2 * HOUR_MS), HOUR_MS, DAY_MS / 2, 9 * DAY_MS][random.random_range(0..4)];
         let from_ms = midnight_ms - reach();
@@ -215,7 +218,7 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     servers[0].launch().await?;
     wait_until("sums", async || Ok(read(&servers[0], &all).await?["groups_found"] == 1)).await?;
 
-    for _ in 0..iteration_count(80, 800) {
+    for _ in 0..iteration_count_for_test_mode(80, 800) {
         let kind = [CPU, "level:cpu:nanoseconds:cpu:nanoseconds"].choose(random).context("type")?;
         let selector = ["", r#"service_name="steady""#, r#"service_name="mixed",route="save""#, r#"version="b""#]
             .choose(random)

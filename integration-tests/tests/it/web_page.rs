@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use flamelake_integration_tests::{Server, ServerOptions, server};
-use flamelake_testkit::tools::{has_real_clock_or_skip, skip_not_installed};
+use flamelake_testkit::tools::{check_real_clock_or_skip_test, skip_test_for_missing_tool};
 
 /// The test runner, relative to the folder `web`.
 const PLAYWRIGHT: &str = "node_modules/@playwright/test/cli.js";
@@ -20,7 +20,7 @@ async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
     let header =
         |name: &str| page.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
     if header("content-type").starts_with("text/plain") {
-        skip_not_installed("the policy of the web UI", "npm", "the web UI is not built (make web)");
+        skip_test_for_missing_tool("the policy of the web UI", "npm", "the web UI is not built (make web)");
         ensure!(page.text().await?.contains("make web"));
         return Ok(());
     }
@@ -84,24 +84,24 @@ fn people_sign_in_at_their_provider() -> anyhow::Result<()> {
 
 /// Runs one project of `web/playwright.config.mjs`. The project starts its own servers from the binary under test.
 fn run_browser_tests(project: &str) -> anyhow::Result<()> {
-    if !has_real_clock_or_skip(project) {
+    if !check_real_clock_or_skip_test(project) {
         return Ok(());
     }
-    let web = flamelake_testkit::package_dir().join("../web");
+    let web = flamelake_testkit::cargo_package_dir().join("../web");
     let node = || {
         let mut command = Command::new("node");
         command.current_dir(&web);
         command
     };
     if !web.join(PLAYWRIGHT).is_file() || node().arg("--version").output().is_err() {
-        skip_not_installed(project, "npm", "the packages of the web UI are not installed (make web)");
+        skip_test_for_missing_tool(project, "npm", "the packages of the web UI are not installed (make web)");
         return Ok(());
     }
     let find_chromium = "import { executable } from './e2e/browser.mjs'; process.stdout.write(executable() ?? '');";
     let chromium = node().args(["--input-type=module", "--eval", find_chromium]).output()?;
     ensure!(chromium.status.success(), "{}", String::from_utf8_lossy(&chromium.stderr));
     if chromium.stdout.is_empty() {
-        skip_not_installed(project, "apt-get", "Chromium is not installed");
+        skip_test_for_missing_tool(project, "apt-get", "Chromium is not installed");
         return Ok(());
     }
     // Playwright empties its output folder when it starts, so concurrent runs cannot share one.

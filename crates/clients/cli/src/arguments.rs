@@ -6,10 +6,10 @@ pub(crate) mod gate;
 pub(crate) mod stacks;
 
 use clap::Args;
-use flamelake_client::selector::build_selector;
+use flamelake_client::selector::build_label_selector;
 use flamelake_model::label_name::SERVICE_NAME;
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 
 /// The positional arguments of a command that select series.
 #[derive(Clone, Debug, Default, Args)]
@@ -23,7 +23,7 @@ impl SeriesArgs {
     /// Combines the positional arguments with the `--query` selector into one selector.
     pub(crate) fn selector(&self, query: &str) -> anyhow::Result<String> {
         let words = std::iter::once(query).chain(self.words.iter().map(String::as_str));
-        build_selector(words).map_err(ExitError::usage_error)
+        build_label_selector(words).map_err(ErrorWithExitCode::usage_error)
     }
 }
 

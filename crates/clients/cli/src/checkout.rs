@@ -157,7 +157,7 @@ fn declared_name(function: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::report::Place;
+    use flamelake_analysis::report::SourceFileLine;
 
     use super::*;
 
@@ -172,7 +172,7 @@ mod tests {
         write(root.path().join("shop/src/main/java/com/acme/Cart.java"), "class Cart {\n  void add() { work(); }\n}\n");
         write(root.path().join("libs/price/price.go"), "package price\nfunc Of() { work() }\n");
         let read = |function, file: &str| {
-            let row = LineRow { place: Place { file: file.to_owned(), line: 2 }, ..LineRow::default() };
+            let row = LineRow { place: SourceFileLine { file: file.to_owned(), line: 2 }, ..LineRow::default() };
             read_source(root.path(), function, &[row]).map(|lines| lines[0].clone())
         };
         for (function, file) in [("com/acme/Cart.add", ""), ("com.acme.Cart$Item.add(int)", "Cart.java")] {
@@ -204,7 +204,8 @@ mod tests {
             std::fs::write(path, "package cart\r\n\r\nfunc Add() {\r\n\twork()\r\n}\r\n").unwrap();
         }
         let read = |file: &str, start_line, line| {
-            let row = LineRow { place: Place { file: file.to_owned(), line }, start_line, ..LineRow::default() };
+            let row =
+                LineRow { place: SourceFileLine { file: file.to_owned(), line }, start_line, ..LineRow::default() };
             read_source(&checkout.join("cart"), "shop/cart.Add", &[row])
         };
         for file in ["/build/shop/cart/cart.go", r"C:\src\cart\cart.go", "./cart.go"] {

@@ -31,7 +31,7 @@ use clap::{Parser, Subcommand};
 use futures::future::LocalBoxFuture;
 
 pub use self::ui::ServerCommandBuilder;
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 
 /// The commands that talk to a server.
 #[derive(Debug, Parser)]
@@ -113,7 +113,7 @@ impl CliCommand {
     }
 
     /// Lists the names of all commands.
-    pub fn names() -> Vec<String> {
+    pub fn list_command_names() -> Vec<String> {
         use clap::CommandFactory as _;
         Self::command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
     }
@@ -153,7 +153,7 @@ impl Command {
             Self::Mcp(mcp) => mcp.run(server).await,
             Self::Watch(watch) => watch.run().await,
             Self::Canary(canary) => canary.run().await,
-            Self::Completions { shell } => print(&completions::script(shell)),
+            Self::Completions { shell } => print_to_stdout(&completions::script(shell)),
             Self::Complete(complete) => complete.run().await,
             Self::Debuginfo(debuginfo) => debuginfo.run().await,
             Self::Ring(ring) => ring.run().await,

@@ -7,7 +7,7 @@ use flamelake_client::UsageError;
 
 /// An error that has its own exit code instead of 1.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ExitError {
+pub enum ErrorWithExitCode {
     /// An argument is invalid.
     #[error("{0}")]
     Usage(String),
@@ -25,7 +25,7 @@ pub enum ExitError {
     Signal(u8),
 }
 
-impl ExitError {
+impl ErrorWithExitCode {
     /// Returns the exit code for an error.
     pub fn exit_code_of(error: &anyhow::Error) -> ExitCode {
         match error.downcast_ref::<Self>() {

@@ -4,11 +4,11 @@ use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use flamelake_analysis::function_name::find_best_matching_names;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX, escape_regex};
-use flamelake_model::function_series::FunctionValue;
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX, escape_regex};
+use flamelake_model::function_series::SelfOrTotalValue;
 
 use crate::arguments::SeriesArgs;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, show_notes};
 use crate::time::show_range;
 use crate::view::View;
@@ -43,20 +43,20 @@ impl FunctionArgs {
 
 /// Returns the functions that `text` may refer to, costliest first. It fails if no function matches.
 async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyhow::Result<Vec<String>> {
-    let request = ReadingsRequest {
-        include: vec![Part::Functions],
+    let request = CostReportRequest {
+        include: vec![OptionalReportPart::Functions],
         regex: Some(format!("(?is).*{}.*", escape_regex(text))),
-        by: FunctionValue::Total,
+        by: SelfOrTotalValue::Total,
         limit: Some(TABLE_ROWS_MAX),
-        ..queries.base_readings_request()
+        ..queries.new_cost_report_request()
     };
     let report = view.fetch_report(queries, &request).await?;
     let names: Vec<&str> = report.functions.iter().map(|row| row.function.as_str()).collect();
     let found = find_best_matching_names(&names, text);
     if found.is_empty() {
         show_notes(&report, false);
-        ensure!(report.total.profiles > 0, ExitError::Empty(explain_empty(queries).await));
-        bail!(ExitError::Empty(format!(
+        ensure!(report.total.profiles > 0, ErrorWithExitCode::Empty(explain_empty(queries).await));
+        bail!(ErrorWithExitCode::Empty(format!(
             "nothing found: no function of {} has a name that contains {text:?}, in the profiles from {}",
             queries.selector,
             show_range([report.from_ms, report.until_ms])

@@ -1,11 +1,11 @@
 //! Messages that explain why a query covers less than requested or finds nothing, and what to try instead.
 
 use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
-use flamelake_client::overview::format_empty_reason;
-use flamelake_client::query::{QueryClient, fetch_limits};
-use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::overview::format_reason_for_empty_result;
+use flamelake_client::query::{QueryClient, fetch_time_range_limits};
+use flamelake_client::readings::CostReportRequest;
 use flamelake_client::selector::{find_misplaced_service_names, selected_service_names};
 use flamelake_config::find_most_similar;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
@@ -16,13 +16,13 @@ use crate::time::{format_utc, show_range};
 
 /// Formats the server's notes about a report. The note about omitted rows is included only if `with_rows_left_out` is
 /// set.
-pub(crate) fn note_lines(report: &Report, with_rows_left_out: bool) -> Vec<String> {
+pub(crate) fn note_lines(report: &AggregatedProfileReport, with_rows_left_out: bool) -> Vec<String> {
     let notes = report.notes.iter().filter(|note| with_rows_left_out || note.kind != "rows_left_out");
     notes.map(|note| format!("note: {}", note.text)).collect()
 }
 
 /// Writes the lines of [`note_lines`] to standard error.
-pub(crate) fn show_notes(report: &Report, with_rows_left_out: bool) {
+pub(crate) fn show_notes(report: &AggregatedProfileReport, with_rows_left_out: bool) {
     note_lines(report, with_rows_left_out).iter().for_each(|line| print_to_stderr(line));
 }
 
@@ -43,7 +43,10 @@ pub(crate) async fn open_queries(
     let queries = QueryClient::new(client, selector, wanted_type, range).await;
     // Warn only if more than two minutes were cut from the range. The client itself cuts one minute more than the server requires, to allow
     // for clock skew.
-    if let Some(lookback) = queries.limits().max_lookback_text().filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS)
+    if let Some(lookback) = queries
+        .time_range_limits()
+        .formatted_max_query_lookback()
+        .filter(|_| queries.range[0] - range[0] > 2 * MINUTE_MS)
     {
         print_to_stderr(&format!(
             "flamelake: queries look back at most {lookback}: this is from {}",
@@ -72,7 +75,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     let what = queries.wanted_type.as_ref().map_or_else(String::new, |name| format!(" of type {name}"));
     let mut text =
         format!("nothing found: no profiles{what} for {} from {}", queries.selector, show_range(queries.range));
-    let limits = fetch_limits(queries.client()).await;
+    let limits = fetch_time_range_limits(queries.client()).await;
     let day = limits.max_query_length_ms().min(24 * HOUR_MS);
     let services_of = async |range| {
         let all = queries.for_all_series(range);
@@ -98,16 +101,16 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
             text += &format!("; {service} is a service: write service_name={service:?}");
         }
     }
-    if let Some(lookback) = limits.max_lookback_text() {
+    if let Some(lookback) = limits.formatted_max_query_lookback() {
         text += &format!(" (queries look back at most {lookback})");
     }
     if let Some(reason) = ask_why_empty(queries).await {
         text += &format!("\n{reason}");
     }
-    let refusals = queries.client().refusals().await;
-    if let Some(refused) =
-        refusals.explain(&selected_service_names(&queries.selector), |text| escape_line_breaks(text).into_owned())
-    {
+    let refusals = queries.client().fetch_refused_pushes().await;
+    if let Some(refused) = refusals.describe_unstored_profiles(&selected_service_names(&queries.selector), |text| {
+        escape_line_breaks(text).into_owned()
+    }) {
         text += &format!("\n{refused}");
     }
     text
@@ -116,21 +119,21 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
 /// Asks the server why a query found nothing. Returns the reason, with commands to try instead.
 pub(crate) async fn ask_why_empty(queries: &QueryClient) -> Option<String> {
     let kind = queries.wanted_type.as_deref().unwrap_or_default();
-    let found = queries.client().fetch_empty_reason(kind, &queries.selector, queries.range).await?;
-    Some(format_empty_reason(&found, |text| escape_line_breaks(text).into_owned()))
+    let found = queries.client().fetch_reason_for_empty_result(kind, &queries.selector, queries.range).await?;
+    Some(format_reason_for_empty_result(&found, |text| escape_line_breaks(text).into_owned()))
 }
 
 /// Returns a sentence that states when the selected series last had profiles, searching the 30 days before the query's
 /// range.
 pub(crate) async fn describe_last_run(queries: &QueryClient) -> Option<String> {
     let [from, _] = queries.range;
-    let length = fetch_limits(queries.client()).await.max_query_length_ms().min(30 * 24 * HOUR_MS);
-    let request = ReadingsRequest::new(
+    let length = fetch_time_range_limits(queries.client()).await.max_query_length_ms().min(30 * 24 * HOUR_MS);
+    let request = CostReportRequest::new(
         queries.wanted_type.as_deref().unwrap_or_default(),
         &queries.selector,
         [from - length, from],
     );
-    let total = queries.client().fetch_readings(&request).await.ok()?.total;
+    let total = queries.client().fetch_cost_report(&request).await.ok()?.total;
     (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, format_utc(total.last_ms)))
 }
 

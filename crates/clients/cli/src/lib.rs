@@ -19,7 +19,7 @@ mod function_choice;
 mod commands;
 
 pub use commands::{CliCommand, ServerCommandBuilder, sql};
-pub use exit::ExitError;
+pub use exit::ErrorWithExitCode;
 pub use output::terminal;
 pub use target::flush_tenant;
 pub use time::{format_utc as show_time, parse_time_ms as parse_time};

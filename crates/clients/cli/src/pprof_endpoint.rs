@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clap::Args;
 use flamelake_client::ClientOptions;
 use flamelake_config::{Secret, format_duration};
-use flamelake_outgoing::read_at_most;
+use flamelake_outgoing::read_body_within_limit;
 use url::{Position, Url};
 
 use crate::output::terminal::escape_line_breaks;
@@ -176,7 +176,7 @@ impl Endpoint {
             false => FetchError::Down(root_cause(&error)),
         };
         let mut response = request.send().await.map_err(failure)?;
-        let body = read_at_most(&mut response, RESPONSE_BYTES_MAX).await.map_err(failure)?;
+        let body = read_body_within_limit(&mut response, RESPONSE_BYTES_MAX).await.map_err(failure)?;
         let body = body.ok_or_else(|| {
             FetchError::Failed(format!(
                 "the program sent more than {RESPONSE_BYTES_MAX} bytes, which is the size limit of a profile"

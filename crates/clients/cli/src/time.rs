@@ -4,11 +4,11 @@
 
 use anyhow::bail;
 use chrono::{DateTime, TimeZone as _};
-use flamelake_analysis::moment::{UtcOffsetFn, parse_moment_ms};
+use flamelake_analysis::moment::{UtcOffsetFn, parse_time_to_unix_ms};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 
 /// A time zone, as a function from Unix milliseconds to the offset from UTC.
 #[derive(Clone, Copy, Debug)]
@@ -23,12 +23,12 @@ pub fn parse_time_ms(text: &str, now_ms: i64) -> Result<i64, String> {
 pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i64; 2]> {
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
     let at = |flag: &str, text: &str| {
-        parse_time_ms(text, now).map_err(|error| ExitError::usage_error(format!("--{prefix}{flag}: {error}")))
+        parse_time_ms(text, now).map_err(|error| ErrorWithExitCode::usage_error(format!("--{prefix}{flag}: {error}")))
     };
     let start = at("from", from)?;
     let end = at("until", until)?;
     if start > end {
-        bail!(ExitError::Usage(format!("--{prefix}from {from} is after --{prefix}until {until}")));
+        bail!(ErrorWithExitCode::Usage(format!("--{prefix}from {from} is after --{prefix}until {until}")));
     }
     Ok([start, end])
 }
@@ -73,7 +73,7 @@ impl Zone {
     }
 
     pub(crate) fn parse(self, text: &str, now_ms: i64) -> Result<i64, String> {
-        parse_moment_ms(text, now_ms, self.0).ok_or_else(|| {
+        parse_time_to_unix_ms(text, now_ms, self.0).ok_or_else(|| {
             format!("{text:?} is not a time: write '2h ago', 10:30, yesterday, 2026-11-22T15:00:00Z or Unix seconds")
         })
     }

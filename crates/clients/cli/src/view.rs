@@ -1,16 +1,16 @@
 //! The steps that all query commands share: printing a result in the chosen format, and reporting an empty one.
 
 use anyhow::{bail, ensure};
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{ReadingsRequest, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, TABLE_ROWS_MAX};
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{ask_why_empty, explain_empty, note_lines, show_notes, show_warnings};
-use crate::output::rows::{Format, Rows};
-use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
+use crate::output::rows::{CliOutputFormat, Rows};
+use crate::output::terminal::{Screen, print_drawn, print_to_stderr, print_to_stdout};
 use crate::time::show_range;
 
 /// Default number of table rows in a pipe. A terminal shows as many as fit.
@@ -18,7 +18,7 @@ const ROWS: usize = 30;
 /// How a command presents its result.
 pub(crate) struct View {
     pub(crate) screen: Screen,
-    pub(crate) format: Format,
+    pub(crate) format: CliOutputFormat,
     pub(crate) fail_if_empty: bool,
     /// Whether tables get a heading with the profile type, selector and range. `flamelake query` omits it in a pipe, so that scripts that
     /// parse its output keep working.
@@ -40,7 +40,7 @@ impl View {
 
     pub(crate) fn print(&self, rows: &Rows, table: impl FnOnce() -> String) -> anyhow::Result<()> {
         match rows.text(self.format) {
-            Some(text) => print(&text),
+            Some(text) => print_to_stdout(&text),
             None if rows.is_empty() => Ok(()),
             None => print_drawn(&table()),
         }
@@ -52,7 +52,7 @@ impl View {
 
     /// Reports that something was not found: as an error if `fail_if_empty` is set, and otherwise on standard error.
     pub(crate) fn report_missing(&self, text: String) -> anyhow::Result<()> {
-        ensure!(!self.fail_if_empty, ExitError::Empty(text));
+        ensure!(!self.fail_if_empty, ErrorWithExitCode::Empty(text));
         print_to_stderr(&format!("flamelake: {text}"));
         Ok(())
     }
@@ -62,12 +62,12 @@ impl View {
     pub(crate) async fn fetch_report(
         &self,
         queries: &QueryClient,
-        request: &ReadingsRequest,
-    ) -> anyhow::Result<Report> {
-        let report = queries.fetch_report(request).await?;
+        request: &CostReportRequest,
+    ) -> anyhow::Result<AggregatedProfileReport> {
+        let report = queries.fetch_cost_report(request).await?;
         if report.profile_types.is_empty() && queries.all_profile_types().await?.is_empty() {
             show_notes(&report, false);
-            bail!(ExitError::Empty(explain_empty(queries).await));
+            bail!(ErrorWithExitCode::Empty(explain_empty(queries).await));
         }
         Ok(report)
     }
@@ -77,20 +77,20 @@ impl View {
     pub(crate) async fn show_report(
         &self,
         queries: &QueryClient,
-        request: &ReadingsRequest,
-        report: &Report,
+        request: &CostReportRequest,
+        report: &AggregatedProfileReport,
         rows: &Rows,
         table: impl FnOnce() -> String,
     ) -> anyhow::Result<()> {
         let has_profiles = report.total.profiles > 0;
         match rows.text(self.format) {
-            Some(text) => print(&text)?,
+            Some(text) => print_to_stdout(&text)?,
             None if has_profiles => print_drawn(&table())?,
             None => {}
         }
         // Print the server's note about omitted rows only for JSON and CSV without `--rows`. A table already says how many rows it omits,
         // and a user who sets `--rows` expects rows to be omitted.
-        show_notes(report, self.format != Format::Table && request.limit == Some(TABLE_ROWS_MAX));
+        show_notes(report, self.format != CliOutputFormat::Table && request.limit == Some(TABLE_ROWS_MAX));
         if has_profiles
             && report.total.sum == 0
             && filters_by_trace_or_span(&queries.selector)
@@ -102,17 +102,22 @@ impl View {
     }
 
     /// The number of lines that the notes of a report take up on the screen.
-    pub(crate) fn count_note_lines(&self, report: &Report) -> usize {
+    pub(crate) fn count_note_lines(&self, report: &AggregatedProfileReport) -> usize {
         let columns = self.screen.size.map_or(usize::MAX, |(columns, _)| columns.max(1));
         note_lines(report, false).iter().map(|line| line.chars().count().div_ceil(columns)).sum()
     }
 
     /// Returns the heading of a report: its profile types, its selector and the range that the server read.
-    pub(crate) fn report_head(&self, queries: &QueryClient, report: &Report) -> String {
+    pub(crate) fn report_head(&self, queries: &QueryClient, report: &AggregatedProfileReport) -> String {
         self.screen.fit_name(&title_of(queries, report), 0).into_owned()
     }
 
-    pub(crate) fn with_report_head(&self, queries: &QueryClient, report: &Report, table: &str) -> String {
+    pub(crate) fn with_report_head(
+        &self,
+        queries: &QueryClient,
+        report: &AggregatedProfileReport,
+        table: &str,
+    ) -> String {
         if self.has_heading { self.report_head(queries, report) + "\n" + table } else { table.to_owned() }
     }
 
@@ -123,7 +128,7 @@ impl View {
 }
 
 /// Returns a title with the profile types, the selection and the time range of a report.
-pub(crate) fn title_of(queries: &QueryClient, report: &Report) -> String {
+pub(crate) fn title_of(queries: &QueryClient, report: &AggregatedProfileReport) -> String {
     let mut names: Vec<String> = report.profile_types.iter().map(|id| short_profile_type_name(id)).collect();
     names.dedup();
     let selection = format!("{} {}", queries.selector, queries.stacks);

@@ -1,11 +1,11 @@
 //! The client for `/api/v1/compare`, which reports whether code became more expensive.
 
 use anyhow::anyhow;
-use flamelake_analysis::compare::{CompareOptions, Comparison, RuntimeWork};
+use flamelake_analysis::compare::{Comparison, LanguageRuntimeActivity, ProfileComparisonOptions};
 use flamelake_analysis::kind::group_types_by_measurement;
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_runtime::boxed;
-use flamelake_wire::compare::{CompareRequest, Moment, SideRequest, TimeRange};
+use flamelake_wire::compare::{BaselineOrCandidateSelection, CompareRequest, TimeRange, TimestampOrTimeExpression};
 use reqwest::Method;
 use serde_json::json;
 
@@ -19,31 +19,32 @@ const TOO_OLD: &str = "the server runs an older release, which cannot compare co
 /// Compares the profiles that `baseline` selects with those that `candidate` selects. The request goes to the server of `candidate`.
 /// Returns the IDs of the compared profile types and the comparison, or `None` if neither selects any profiles.
 #[boxed]
-pub async fn compare(
+pub async fn compare_baseline_with_candidate_on_server(
     baseline: &QueryClient,
     candidate: &QueryClient,
-    options: &CompareOptions,
+    options: &ProfileComparisonOptions,
 ) -> anyhow::Result<Option<(Vec<String>, Comparison)>> {
-    let mut types = candidate.resolve_profile_types().await?;
+    let mut types = candidate.resolve_wanted_profile_types().await?;
     if types.is_empty() {
-        types = baseline.resolve_profile_types().await?;
+        types = baseline.resolve_wanted_profile_types().await?;
     }
     let Some(kind) = group_types_by_measurement(&types).pop() else { return Ok(None) };
     // Send the name of the measurement, such as `cpu`, instead of a profile type ID. The baseline and the candidate may store the same
     // measurement under different IDs.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
-    let stacks = format_filter_for_comparison(&candidate.stacks);
-    let before = baseline.split_time_range()?;
-    let after = candidate.split_time_range()?;
+    let stacks = format_stack_filter_for_comparison(&candidate.stacks);
+    let before = baseline.split_range_by_max_query_length()?;
+    let after = candidate.split_range_by_max_query_length()?;
     let sides = [(&*baseline.selector, &*before), (&*candidate.selector, &*after)];
-    Ok(Some((types, candidate.client().compare(&profile_type, sides, &stacks, options).await?)))
+    Ok(Some((types, candidate.client().fetch_profile_comparison(&profile_type, sides, &stacks, options).await?)))
 }
 
 /// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, this adds a term
 /// that keeps the garbage collector visible. Otherwise the collector's cost would be hidden, or charged to the functions that it
 /// interrupts.
-pub fn format_filter_for_comparison(filter: &StackFilter) -> String {
-    let collectors = filter.is_own_only.then(|| format_filter_term("as_own", &RuntimeWork::garbage_collector_regex()));
+pub fn format_stack_filter_for_comparison(filter: &StackFilter) -> String {
+    let collectors =
+        filter.is_own_only.then(|| format_filter_term("as_own", &LanguageRuntimeActivity::garbage_collector_regex()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()
 }
 
@@ -51,15 +52,15 @@ impl Client {
     /// Sends one request to `/api/v1/compare`. `selectors_and_ranges_ms` holds the baseline and then the candidate. Each has a label selector and a list of
     /// time ranges in ascending order.
     #[boxed]
-    pub async fn compare(
+    pub async fn fetch_profile_comparison(
         &self,
         profile_type: &str,
         selectors_and_ranges_ms: [(&str, &[[i64; 2]]); 2],
         stack_filter: &str,
-        options: &CompareOptions,
+        options: &ProfileComparisonOptions,
     ) -> Result<Comparison, CallError> {
         let [baseline, candidate] = selectors_and_ranges_ms.map(|(selector, ranges)| side(selector, ranges));
-        let CompareOptions { by, confidence, change_min, limit, same_load, all_functions } = *options;
+        let ProfileComparisonOptions { by, confidence, change_min, limit, same_load, all_functions } = *options;
         let body = json!(CompareRequest {
             profile_type: profile_type.to_owned(),
             baseline,
@@ -74,7 +75,7 @@ impl Client {
         });
         let response =
             self.send(Method::POST, "api/v1/compare", &[("content-type", JSON_TYPE)], body.to_string().into()).await?;
-        match self.read_json(response) {
+        match self.decode_json_response(response) {
             Err(CallError::Refused { message, .. }) if message.contains("unknown field") => {
                 Err(anyhow!(TOO_OLD).into())
             }
@@ -85,9 +86,9 @@ impl Client {
 
 /// Builds the part of the request that selects the baseline or the candidate. Times are sent as Unix milliseconds; the server infers that
 /// unit from their 13 digits.
-fn side(selector: &str, ranges: &[[i64; 2]]) -> SideRequest {
-    let to_moments = |range: &[i64; 2]| range.map(|ms| Moment::Text(ms.to_string()));
+fn side(selector: &str, ranges: &[[i64; 2]]) -> BaselineOrCandidateSelection {
+    let to_moments = |range: &[i64; 2]| range.map(|ms| TimestampOrTimeExpression::Text(ms.to_string()));
     let [from, until] = to_moments(ranges.first().unwrap_or(&[0; 2]));
     let more = ranges.iter().skip(1).map(to_moments).map(|[from, until]| TimeRange { from, until }).collect();
-    SideRequest { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
+    BaselineOrCandidateSelection { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
 }

@@ -8,7 +8,7 @@ use flamelake_wire::parameters::{FindingParameters, to_urlencoded_form};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
-use crate::http::{content_type, is_json};
+use crate::http::{content_type, has_json_content_type};
 use crate::readings::lacks_route;
 use crate::{CallError, Client};
 
@@ -29,7 +29,7 @@ pub struct FindingsRequest {
 }
 
 /// Returns the URL parameters that open a finding's evidence in the web UI.
-pub fn evidence_link_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
+pub fn finding_page_url_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
 
@@ -56,7 +56,7 @@ impl Client {
     }
 
     /// Dismisses a finding, or restores a dismissed one.
-    pub async fn set_dismissed(&self, finding_id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
+    pub async fn set_finding_dismissed(&self, finding_id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
         let route = if is_dismissed { "findings/dismiss" } else { "findings/restore" };
         self.fetch_findings(Method::POST, route, FindingParameters { id: finding_id.to_owned(), ..Default::default() })
             .await
@@ -64,7 +64,7 @@ impl Client {
 
     /// Lists the releases of a service. With a version, the list has exactly that release.
     #[boxed]
-    pub async fn releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
+    pub async fn fetch_releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
         let service = service.to_owned();
         let version = version.to_owned();
         self.fetch_findings(Method::GET, "releases", FindingParameters { service, version, ..Default::default() }).await
@@ -79,13 +79,13 @@ impl Client {
         let response = self
             .send(method, &format!("api/v1/{route}?{}", to_urlencoded_form(&parameters)), &[], Bytes::new())
             .await?;
-        if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
+        if !has_json_content_type(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = mask_url_credentials(self.base_url());
             let message = format!(
                 "{server} does not serve findings: upgrade it, or check that it is the public port of a querier"
             );
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
-        self.read_json(response)
+        self.decode_json_response(response)
     }
 }

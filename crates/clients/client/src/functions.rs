@@ -1,7 +1,7 @@
 //! The client for `GET /api/v1/functions`, which finds functions by name.
 
 use flamelake_runtime::boxed;
-pub use flamelake_wire::functions::{FunctionList, IndexedService};
+pub use flamelake_wire::functions::{FunctionOccurrenceInService, FunctionSearchResponse};
 use flamelake_wire::parameters::{FunctionSearchParameters, to_urlencoded_form};
 
 use crate::{CallError, Client};
@@ -24,12 +24,12 @@ pub struct FunctionSearch<'a> {
 impl Client {
     /// Finds functions by name in the given profile types, or in all types if `profile_types` is empty.
     #[boxed]
-    pub async fn functions(
+    pub async fn search_functions(
         &self,
         search: &FunctionSearch<'_>,
         profile_types: &[String],
-    ) -> Result<FunctionList, CallError> {
-        let mut found = FunctionList::default();
+    ) -> Result<FunctionSearchResponse, CallError> {
+        let mut found = FunctionSearchResponse::default();
         // The route accepts at most one profile type, so send one request per type.
         for at in 0..profile_types.len().max(1) {
             found.merge(self.get_json(&search.path(profile_types.get(at).map_or("", String::as_str))).await?);

@@ -75,7 +75,7 @@ impl Client {
 
     /// Returns a client with its own empty list of server warnings, which the existing clones do not share. Unlike other clients, it also
     /// records the warnings of `/api/v1/readings`.
-    pub fn with_separate_warnings(self) -> Self {
+    pub fn with_new_warning_collector(self) -> Self {
         Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
     }
 
@@ -102,19 +102,19 @@ impl Client {
     }
 
     /// Calls a Connect method, written as `package.Service/Method`.
-    pub async fn call<Answer: Message + Default>(
+    pub async fn call_connect_method<Answer: Message + Default>(
         &self,
         method: &str,
         request: &impl Message,
     ) -> Result<Answer, CallError> {
-        let bytes = self.call_raw(method, request.encode_to_vec()).await?;
+        let bytes = self.call_connect_method_with_bytes(method, request.encode_to_vec()).await?;
         let answer = Answer::decode(bytes).with_context(|| format!("cannot read the server's response to {method}"));
         Ok(answer?)
     }
 
-    /// Like [`Self::call`], with an encoded request and response.
+    /// Like [`Self::call_connect_method`], with an encoded request and response.
     #[boxed]
-    pub async fn call_raw(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
+    pub async fn call_connect_method_with_bytes(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
         // The `accept` header tells the server that label names in the response may contain dots and dashes.
         let headers = [
             ("content-type", PROTO_TYPE),
@@ -143,13 +143,13 @@ impl Client {
     }
 
     /// Returns how many bytes of an upload the server has, or `None` if no upload is in progress.
-    pub async fn upload_offset(&self, path: &str) -> Result<Option<u64>, CallError> {
+    pub async fn fetch_uploaded_byte_count(&self, path: &str) -> Result<Option<u64>, CallError> {
         let response = self.send(Method::HEAD, path, &[], Bytes::new()).await?;
         Ok(response.headers().get(UPLOAD_OFFSET).and_then(|offset| offset.to_str().ok()?.parse().ok()))
     }
 
     pub(crate) async fn get_json<T: DeserializeOwned>(&self, path: &str) -> Result<T, CallError> {
-        self.read_json(self.send(Method::GET, path, &[], Bytes::new()).await?)
+        self.decode_json_response(self.send(Method::GET, path, &[], Bytes::new()).await?)
     }
 
     /// Fetches a path as text. If the request fails, the error contains the response body.
@@ -220,7 +220,7 @@ impl Client {
     }
 
     /// Decodes the body of a successful response. Errors are reported as for a Connect call.
-    pub fn read_json<T: DeserializeOwned>(&self, response: Response<Bytes>) -> Result<T, CallError> {
+    pub fn decode_json_response<T: DeserializeOwned>(&self, response: Response<Bytes>) -> Result<T, CallError> {
         let decoded = serde_json::from_slice(&self.read_body(response)?);
         Ok(decoded.context("cannot read the server's response: check that it runs the same release")?)
     }
@@ -269,6 +269,6 @@ pub(crate) fn content_type(response: &Response<Bytes>) -> &[u8] {
 
 /// Whether a response has the content type JSON. This tells two kinds of 404 apart. With JSON, the requested object was not found; without
 /// JSON, the route does not exist.
-pub fn is_json(response: &Response<Bytes>) -> bool {
+pub fn has_json_content_type(response: &Response<Bytes>) -> bool {
     content_type(response).starts_with(JSON_TYPE.as_bytes())
 }

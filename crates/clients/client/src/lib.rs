@@ -18,6 +18,6 @@ pub mod refusals;
 pub mod selector;
 
 pub use error::{CallError, UsageError};
-pub use http::{Client, is_json};
+pub use http::{Client, has_json_content_type};
 pub use options::ClientOptions;
 pub use retry::retry_transient;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
 use flamelake_config::Secret;
-use flamelake_outgoing::{Certificates, HttpOptions, Redirects};
+use flamelake_outgoing::{HttpClientCertificates, HttpOptions, RedirectPolicy};
 use reqwest::header;
 
 /// Maximum time to wait for one response.
@@ -31,7 +31,7 @@ pub struct ClientOptions {
 impl ClientOptions {
     /// Builds an HTTP client with the token and the certificates. This reads the TLS files, but does not connect yet.
     pub fn http_client(&self) -> anyhow::Result<reqwest::Client> {
-        let mut options = HttpOptions { redirects: Redirects::Anywhere, ..HttpOptions::new(TIMEOUT) };
+        let mut options = HttpOptions { redirects: RedirectPolicy::Anywhere, ..HttpOptions::new(TIMEOUT) };
         if let Some(token) = &self.token {
             let value = header::HeaderValue::from_str(&format!("Bearer {}", token.expose()));
             let mut value =
@@ -41,12 +41,14 @@ impl ClientOptions {
         }
         let identity = self.tls_cert.as_ref().map(|file| identity(file, self.tls_key.as_deref())).transpose()?;
         let ca_file = self.tls_ca.as_deref();
-        let read = || Certificates::from_pem(ca_file.map(std::fs::read).transpose()?.as_deref(), identity.as_deref());
+        let read = || {
+            HttpClientCertificates::from_pem(ca_file.map(std::fs::read).transpose()?.as_deref(), identity.as_deref())
+        };
         // Blame any error on the file of `--tls-ca`, because the client certificate has already been validated.
         options.certificates =
             read().with_context(|| format!("--tls-ca {}", ca_file.unwrap_or_else(|| Path::new("")).display()))?;
         options.needs_tls = self.url.starts_with("https:");
-        options.build().context(
+        options.build_client().context(
             "TLS cannot be set up: install the package ca-certificates, or specify the server's CA certificate with --tls-ca",
         )
     }
@@ -66,6 +68,6 @@ fn identity(cert: &Path, key: Option<&Path>) -> anyhow::Result<Vec<u8>> {
         "--tls-cert {}: the private key is missing: append it to this file, or specify its file with --tls-key",
         cert.display()
     );
-    Certificates::from_pem(None, Some(&pem)).with_context(|| format!("--tls-cert {}", cert.display()))?;
+    HttpClientCertificates::from_pem(None, Some(&pem)).with_context(|| format!("--tls-cert {}", cert.display()))?;
     Ok(pem)
 }

@@ -1,7 +1,7 @@
 //! The requests for the overview of a service, the samples of a trace, and the reason for an empty result.
 
 use bytes::Bytes;
-use flamelake_analysis::overview::{Destination, EmptyReason, Overview, TraceReport};
+use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink, ServiceOverviewResponse, TraceReport};
 use flamelake_analysis::shell::quote_for_shell;
 use flamelake_config::mask_url_credentials;
 use flamelake_model::selector::{Matcher, Selector};
@@ -10,14 +10,18 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 use url::form_urlencoded::Serializer;
 
-use crate::http::{content_type, is_json};
+use crate::http::{content_type, has_json_content_type};
 use crate::readings::{format_time, lacks_route};
 use crate::{CallError, Client};
 
 impl Client {
     /// Fetches the overview of a service. The selector must name exactly one service.
     #[boxed]
-    pub async fn overview(&self, selector: &str, range_ms: [i64; 2]) -> Result<Overview, CallError> {
+    pub async fn fetch_service_overview(
+        &self,
+        selector: &str,
+        range_ms: [i64; 2],
+    ) -> Result<ServiceOverviewResponse, CallError> {
         self.fetch_in_range("overview", &[("query", selector)], range_ms).await
     }
 
@@ -34,14 +38,14 @@ impl Client {
 
     /// Asks the server why a query found nothing. Returns `None` if the request fails or the server has no explanation.
     #[boxed]
-    pub async fn fetch_empty_reason(
+    pub async fn fetch_reason_for_empty_result(
         &self,
         profile_type: &str,
         selector: &str,
         range_ms: [i64; 2],
-    ) -> Option<EmptyReason> {
+    ) -> Option<EmptyResultReason> {
         let query = format!("{profile_type}{selector}");
-        let found: EmptyReason =
+        let found: EmptyResultReason =
             self.fetch_in_range("readings/why-empty", &[("query", &query)], range_ms).await.ok()?;
         (!found.reason.is_empty()).then_some(found)
     }
@@ -55,19 +59,19 @@ impl Client {
         let times = [("from", format_time(from)), ("until", format_time(until))];
         let query = Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(times).finish();
         let response = self.send(Method::GET, &format!("api/v1/{route}?{query}"), &[], Bytes::new()).await?;
-        if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
+        if !has_json_content_type(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = mask_url_credentials(self.base_url());
             let message = format!(
                 "{server} does not serve {route}: upgrade it, or check that it is the public port of a querier"
             );
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
-        self.read_json(response)
+        self.decode_json_response(response)
     }
 }
 
 /// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `profiles`.
-pub fn format_command_line(profiles: &Destination) -> String {
+pub fn format_command_to_view_profiles(profiles: &ProfileQueryLink) -> String {
     let mut words = vec!["flamelake", if profiles.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&profiles.service, &profiles.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
     let [from, until] = [profiles.from_ms / 1000, (profiles.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
@@ -86,11 +90,11 @@ pub fn format_command_line(profiles: &Destination) -> String {
 
 /// Formats the reason for an empty result, with a command for each suggested alternative. `escape` is applied to
 /// untrusted text to keep it on one line.
-pub fn format_empty_reason(reason: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
+pub fn format_reason_for_empty_result(reason: &EmptyResultReason, escape: impl Fn(&str) -> String) -> String {
     let steps = reason
         .steps
         .iter()
-        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_command_line(&step.to))));
+        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_command_to_view_profiles(&step.to))));
     escape(&reason.text) + &String::from_iter(steps)
 }
 
@@ -107,14 +111,17 @@ mod tests {
 
     #[test]
     fn a_destination_is_a_command() {
-        let to = Destination {
+        let to = ProfileQueryLink {
             service: "shop".to_owned(),
             kind: "mutex".to_owned(),
             labels: r#"pod="a b""#.to_owned(),
             from_ms: 1_500,
             until_ms: 2_500,
-            ..Destination::default()
+            ..ProfileQueryLink::default()
         };
-        assert_eq!(format_command_line(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
+        assert_eq!(
+            format_command_to_view_profiles(&to),
+            r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#
+        );
     }
 }

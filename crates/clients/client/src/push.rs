@@ -27,7 +27,7 @@ impl Client {
     /// Pushes profiles, and returns once the server has stored all of them.
     #[boxed]
     pub async fn push(&self, request: &PushRequest) -> Result<(), CallError> {
-        self.call::<PushResponse>(PUSH_METHOD, request).await.map(drop)
+        self.call_connect_method::<PushResponse>(PUSH_METHOD, request).await.map(drop)
     }
 }
 

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use flamelake_analysis::joined_report::join_reports;
+use flamelake_analysis::joined_report::join_consecutive_reports;
 use flamelake_analysis::kind::{group_types_by_measurement, resolve_profile_types};
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
@@ -29,10 +29,10 @@ use url::form_urlencoded::Serializer;
 
 pub use self::limits::TimeRangeLimits;
 use self::merge::merge_pieces;
-use crate::functions::{FunctionList, FunctionSearch};
+use crate::functions::{FunctionSearch, FunctionSearchResponse};
 use crate::http::FORM_TYPE;
-use crate::overview::format_empty_reason;
-use crate::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX, escape_regex};
+use crate::overview::format_reason_for_empty_result;
+use crate::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
@@ -66,7 +66,7 @@ impl QueryClient {
         // Fetch the limits only for ranges longer than an hour. If the server's maximum query length is even shorter, the query itself
         // fails with an explanation.
         let limits = if range_ms[1].saturating_sub(range_ms[0]) > HOUR_MS {
-            fetch_limits(&client).await
+            fetch_time_range_limits(&client).await
         } else {
             TimeRangeLimits::default()
         };
@@ -99,12 +99,12 @@ impl QueryClient {
 
     /// The server's limits on the time range of a query. They are fetched only if this client's range is longer than an hour, and are
     /// otherwise unset.
-    pub fn limits(&self) -> &TimeRangeLimits {
+    pub fn time_range_limits(&self) -> &TimeRangeLimits {
         &self.limits
     }
 
     /// Splits the range into pieces that each fit the server's maximum query length.
-    pub fn split_time_range(&self) -> anyhow::Result<Vec<[i64; 2]>> {
+    pub fn split_range_by_max_query_length(&self) -> anyhow::Result<Vec<[i64; 2]>> {
         Ok(self.limits.pieces(self.range, 1).map_err(UsageError)?)
     }
 
@@ -112,10 +112,10 @@ impl QueryClient {
     #[boxed]
     pub async fn all_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let mut types = BTreeSet::new();
-        for [start, end] in self.split_time_range()? {
+        for [start, end] in self.split_range_by_max_query_length()? {
             let request = ProfileTypesRequest { start, end };
             let answer: ProfileTypesResponse =
-                self.client.call(&format!("{QUERIER_SERVICE}/ProfileTypes"), &request).await?;
+                self.client.call_connect_method(&format!("{QUERIER_SERVICE}/ProfileTypes"), &request).await?;
             types.extend(answer.profile_types.into_iter().map(|profile_type| profile_type.id));
         }
         Ok(types.into_iter().collect())
@@ -128,8 +128,8 @@ impl QueryClient {
             return self.all_profile_types().await;
         }
         let mut types = BTreeSet::new();
-        for range in self.split_time_range()? {
-            let sets = self.client.series(&self.selector, &[label_name::PROFILE_TYPE], range).await?;
+        for range in self.split_range_by_max_query_length()? {
+            let sets = self.client.fetch_series_labels(&self.selector, &[label_name::PROFILE_TYPE], range).await?;
             let labels = sets.into_iter().flat_map(|set| set.labels);
             types.extend(labels.filter(|label| label.name == label_name::PROFILE_TYPE).map(|label| label.value));
         }
@@ -138,7 +138,7 @@ impl QueryClient {
 
     /// Lists the profile types of the selected series that match `wanted_type`.
     #[boxed]
-    pub async fn matching_profile_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn profile_types_matching_wanted_type(&self) -> anyhow::Result<Vec<String>> {
         let types = self.profile_types_of_selector().await?;
         Ok(match self.wanted_type.as_deref() {
             None => types,
@@ -152,7 +152,7 @@ impl QueryClient {
     /// thing. Without `wanted_type`, the result is CPU time, or the only measurement that the profiles have. The list is empty if no
     /// profiles are selected.
     #[boxed]
-    pub async fn resolve_profile_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn resolve_wanted_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
         let types = if is_full_profile_type_id(name) { Vec::new() } else { self.profile_types_of_selector().await? };
         let all = types.join("\n  ");
@@ -165,9 +165,9 @@ impl QueryClient {
         // Ask the server why no profiles of this type were found. For example, only series with other labels may have the type, or the
         // service's SDK may not be configured to send it.
         let escape = |text: &str| text.replace(char::is_control, " ");
-        Err(UsageError(match self.client.fetch_empty_reason(name, &self.selector, self.range).await {
+        Err(UsageError(match self.client.fetch_reason_for_empty_result(name, &self.selector, self.range).await {
             Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
-            Some(found) => format_empty_reason(&found, escape),
+            Some(found) => format_reason_for_empty_result(&found, escape),
             None => message,
         })
         .into())
@@ -176,7 +176,7 @@ impl QueryClient {
     /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.
     #[boxed]
     pub async fn resolve_single_profile_type(&self) -> anyhow::Result<Option<String>> {
-        let mut types = self.resolve_profile_types().await?;
+        let mut types = self.resolve_wanted_profile_types().await?;
         if types.len() > 1 {
             return Err(UsageError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
         }
@@ -185,15 +185,16 @@ impl QueryClient {
 
     /// Returns a request to `/api/v1/readings` with this client's selector, profile type, time range and stack filter. The profile type is
     /// sent as the user wrote it, for the server to resolve.
-    pub fn base_readings_request(&self) -> ReadingsRequest {
-        let request = ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
-        ReadingsRequest { stacks: self.stacks.to_string(), ..request }
+    pub fn new_cost_report_request(&self) -> CostReportRequest {
+        let request =
+            CostReportRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
+        CostReportRequest { stacks: self.stacks.to_string(), ..request }
     }
 
     /// Fetches rates, averages and tables from `/api/v1/readings`. Fails with a [`UsageError`] if the server rejects the request as
     /// invalid, or if the selected series lack the profile type.
     #[boxed]
-    pub async fn fetch_report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
+    pub async fn fetch_cost_report(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
         let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(UsageError)?;
         let report = if pieces.len() == 1 {
             self.single_report(request).await?
@@ -201,38 +202,45 @@ impl QueryClient {
             self.joined_report(request, pieces).await?
         };
         if report.profile_types.is_empty() {
-            self.resolve_profile_types().await?;
+            self.resolve_wanted_profile_types().await?;
         }
         Ok(report)
     }
 
-    async fn single_report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
-        match self.client.fetch_readings(request).await {
+    async fn single_report(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
+        match self.client.fetch_cost_report(request).await {
             Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
                 // If the profile type caused the error, prefer the client's message, which names the flag to use.
-                let about_type = self.resolve_profile_types().await.err().filter(anyhow::Error::is::<UsageError>);
+                let about_type =
+                    self.resolve_wanted_profile_types().await.err().filter(anyhow::Error::is::<UsageError>);
                 Err(about_type.unwrap_or_else(|| UsageError(message).into()))
             }
             other => Ok(other?),
         }
     }
 
-    async fn joined_report(&self, request: &ReadingsRequest, pieces: Vec<[i64; 2]>) -> anyhow::Result<Report> {
-        let mut complete = ReadingsRequest { limit: Some(TABLE_ROWS_MAX), ..request.clone() };
+    async fn joined_report(
+        &self,
+        request: &CostReportRequest,
+        pieces: Vec<[i64; 2]>,
+    ) -> anyhow::Result<AggregatedProfileReport> {
+        let mut complete = CostReportRequest { limit: Some(TABLE_ROWS_MAX), ..request.clone() };
         if complete.profile_type.is_empty() {
             // Choose the default profile type here, once. The time range is split into several requests, and the server could choose a
             // different type for each.
-            let kind = group_types_by_measurement(&self.resolve_profile_types().await?).pop();
+            let kind = group_types_by_measurement(&self.resolve_wanted_profile_types().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
         }
-        if complete.include.contains(&Part::Series) && !complete.include.contains(&Part::Sums) {
-            complete.include.push(Part::Sums);
+        if complete.include.contains(&OptionalReportPart::Series)
+            && !complete.include.contains(&OptionalReportPart::Sums)
+        {
+            complete.include.push(OptionalReportPart::Sums);
         }
         let mut reports = Vec::new();
         for range in pieces {
-            reports.push(self.single_report(&ReadingsRequest { range, ..complete.clone() }).await?);
+            reports.push(self.single_report(&CostReportRequest { range, ..complete.clone() }).await?);
         }
-        join_reports(&reports, request.by, request.limit.unwrap_or(TABLE_ROWS_MAX))
+        join_consecutive_reports(&reports, request.by, request.limit.unwrap_or(TABLE_ROWS_MAX))
             .context("internal error: splitting the time range produced no requests")
     }
 
@@ -242,7 +250,7 @@ impl QueryClient {
         if self.wanted_type.is_none() {
             return Ok(Some(self.selector.clone()));
         }
-        let types = self.resolve_profile_types().await?;
+        let types = self.resolve_wanted_profile_types().await?;
         Ok((!types.is_empty()).then(|| with_types(&self.selector, &types)))
     }
 
@@ -251,10 +259,10 @@ impl QueryClient {
     pub async fn label_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = BTreeSet::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
-        for [start, end] in self.split_time_range()? {
+        for [start, end] in self.split_range_by_max_query_length()? {
             let request = LabelNamesRequest { matchers: vec![selector.clone()], start, end };
             let answer: LabelNamesResponse =
-                self.client.call(&format!("{QUERIER_SERVICE}/LabelNames"), &request).await?;
+                self.client.call_connect_method(&format!("{QUERIER_SERVICE}/LabelNames"), &request).await?;
             names.extend(answer.names);
         }
         Ok(names.into_iter().collect())
@@ -265,11 +273,11 @@ impl QueryClient {
     pub async fn label_values(&self, label_name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
-        for [start, end] in self.split_time_range()? {
+        for [start, end] in self.split_range_by_max_query_length()? {
             let request =
                 LabelValuesRequest { name: label_name.to_owned(), matchers: vec![selector.clone()], start, end };
             let answer: LabelValuesResponse =
-                self.client.call(&format!("{QUERIER_SERVICE}/LabelValues"), &request).await?;
+                self.client.call_connect_method(&format!("{QUERIER_SERVICE}/LabelValues"), &request).await?;
             values.extend(answer.names);
         }
         Ok(values.into_iter().collect())
@@ -277,11 +285,11 @@ impl QueryClient {
 
     /// Lists the label sets of the selected series.
     #[boxed]
-    pub async fn series(&self) -> anyhow::Result<Vec<Labels>> {
+    pub async fn fetch_series_labels(&self) -> anyhow::Result<Vec<Labels>> {
         let mut all = BTreeMap::new();
         let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
-        for range in self.split_time_range()? {
-            let sets = self.client.series(&selector, &[], range).await?;
+        for range in self.split_range_by_max_query_length()? {
+            let sets = self.client.fetch_series_labels(&selector, &[], range).await?;
             all.extend(sets.into_iter().map(|set| (set.encode_to_vec(), set)));
         }
         Ok(all.into_values().collect())
@@ -290,7 +298,7 @@ impl QueryClient {
     /// Returns the average over the time range of a profile type that measures a current level, such as memory in use. It uses Pyroscope's
     /// `SelectSeries`, as a fallback for servers without `/api/v1/readings`.
     #[boxed]
-    pub async fn series_average(&self, profile_type: &str) -> anyhow::Result<f64> {
+    pub async fn fetch_average_over_range(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
         // Request a single data point at the end of the range, with `step` set to the length of the range. A point covers the `step`
         // seconds before it, both ends included, so this point covers exactly the range.
@@ -304,18 +312,23 @@ impl QueryClient {
             ..SelectSeriesRequest::default()
         };
         let answer: SelectSeriesResponse =
-            self.client.call(&format!("{QUERIER_SERVICE}/SelectSeries"), &request).await?;
+            self.client.call_connect_method(&format!("{QUERIER_SERVICE}/SelectSeries"), &request).await?;
         Ok(answer.series.iter().flat_map(|series| &series.points).map(|point| point.value).sum())
     }
 
     /// Finds functions by name, with the services that run them.
     #[boxed]
-    pub async fn functions(&self, name_pattern: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionList> {
-        let types = if self.wanted_type.is_some() { self.resolve_profile_types().await? } else { Vec::new() };
-        let mut found = FunctionList::default();
-        for range in self.split_time_range()? {
+    pub async fn search_functions(
+        &self,
+        name_pattern: &str,
+        is_regex: bool,
+        limit: usize,
+    ) -> anyhow::Result<FunctionSearchResponse> {
+        let types = if self.wanted_type.is_some() { self.resolve_wanted_profile_types().await? } else { Vec::new() };
+        let mut found = FunctionSearchResponse::default();
+        for range in self.split_range_by_max_query_length()? {
             let search = FunctionSearch { text: name_pattern, is_regex, limit, selector: &self.selector, range };
-            found.merge(self.client.functions(&search, &types).await?);
+            found.merge(self.client.search_functions(&search, &types).await?);
         }
         Ok(found)
     }
@@ -334,18 +347,18 @@ impl QueryClient {
             format: format as i32,
             ..SelectMergeStacktracesRequest::default()
         };
-        Ok(self.client.call(&format!("{QUERIER_SERVICE}/SelectMergeStacktraces"), &request).await?)
+        Ok(self.client.call_connect_method(&format!("{QUERIER_SERVICE}/SelectMergeStacktraces"), &request).await?)
     }
 
     /// Returns the merged profile as pprof, with the time and duration of the profiles in it. For servers that do not support this format,
     /// it falls back to `SelectMergeProfile`.
     #[boxed]
-    pub async fn pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
+    pub async fn fetch_pprof_with_duration(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         if !self.stacks.is_empty() {
             return self.filtered_pprof(profile_type).await;
         }
         let mut profiles = Vec::new();
-        for range in self.split_time_range()? {
+        for range in self.split_range_by_max_query_length()? {
             let answer = self.stacktraces(profile_type, range, ProfileFormat::Pprof).await?;
             profiles.push(match answer.pprof.and_then(|pprof| pprof.profile) {
                 Some(profile) => profile.encode_to_vec().into(),
@@ -356,7 +369,7 @@ impl QueryClient {
     }
 
     async fn filtered_pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
-        let pieces = self.split_time_range()?;
+        let pieces = self.split_range_by_max_query_length()?;
         let mut profiles = Vec::new();
         let too_long = || {
             UsageError(
@@ -366,7 +379,8 @@ impl QueryClient {
         anyhow::ensure!(pieces.len() == 1 || self.stacks.labels.is_empty(), too_long());
         for range in pieces {
             let form =
-                ReadingsRequest { profile_type: profile_type.to_owned(), range, ..self.base_readings_request() }.form();
+                CostReportRequest { profile_type: profile_type.to_owned(), range, ..self.new_cost_report_request() }
+                    .form();
             let form = Serializer::for_suffix(form, 0)
                 .extend_pairs(self.stacks.labels.iter().map(|name| ("label", name)))
                 .finish();
@@ -379,7 +393,7 @@ impl QueryClient {
     #[boxed]
     pub async fn fetch_merged_pprof(&self, profile_type: &str, stacks: StackTraceSelector) -> anyhow::Result<Bytes> {
         let mut profiles = Vec::new();
-        for range in self.split_time_range()? {
+        for range in self.split_range_by_max_query_length()? {
             profiles.push(self.select_merge_profile(profile_type, range, Some(stacks.clone())).await?);
         }
         merge_pieces(profiles)
@@ -399,14 +413,17 @@ impl QueryClient {
             stack_trace_selector,
             ..SelectMergeProfileRequest::default()
         };
-        Ok(self.client.call_raw(&format!("{QUERIER_SERVICE}/SelectMergeProfile"), request.encode_to_vec()).await?)
+        Ok(self
+            .client
+            .call_connect_method_with_bytes(&format!("{QUERIER_SERVICE}/SelectMergeProfile"), request.encode_to_vec())
+            .await?)
     }
 }
 
 impl Client {
     /// Lists the distinct combinations of values of some labels, or of all labels if `wanted_label_names` is empty.
     #[boxed]
-    pub async fn series(
+    pub async fn fetch_series_labels(
         &self,
         selector: &str,
         wanted_label_names: &[&str],
@@ -415,7 +432,7 @@ impl Client {
         let label_names = wanted_label_names.iter().map(|name| (*name).to_owned()).collect();
         let request =
             SeriesRequest { matchers: vec![selector.to_owned()], label_names, start: range_ms[0], end: range_ms[1] };
-        Ok(self.call::<SeriesResponse>(&format!("{QUERIER_SERVICE}/Series"), &request).await?.labels_set)
+        Ok(self.call_connect_method::<SeriesResponse>(&format!("{QUERIER_SERVICE}/Series"), &request).await?.labels_set)
     }
 }
 
@@ -424,7 +441,7 @@ fn several_types(name: &str, types: &[String]) -> String {
 }
 
 /// Fetches the limits of the tenant. A server that does not report any is treated as having no limits.
-pub async fn fetch_limits(client: &Client) -> TimeRangeLimits {
+pub async fn fetch_time_range_limits(client: &Client) -> TimeRangeLimits {
     client.get_json("api/v1/tenant_limits").await.unwrap_or_default()
 }
 

@@ -2,12 +2,12 @@
 //! call trees.
 
 use anyhow::anyhow;
-use flamelake_analysis::report::{CallRow, Report};
+use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_config::mask_url_credentials;
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 use flamelake_runtime::boxed;
-pub use flamelake_wire::parameters::Part;
-use flamelake_wire::parameters::{ReadingsParameters, SampleParameters, to_urlencoded_form};
+pub use flamelake_wire::parameters::OptionalReportPart;
+use flamelake_wire::parameters::{ProfileReportParameters, SampleFilterParameters, to_urlencoded_form};
 use reqwest::Method;
 
 use crate::http::{FORM_TYPE, READINGS_PATH, content_type};
@@ -21,7 +21,7 @@ const NO_READINGS: &str = "the server has no route /api/v1/readings, which compu
 
 /// The parameters of a request to `/api/v1/readings`. Unset parameters get the server's defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ReadingsRequest {
+pub struct CostReportRequest {
     /// A type ID, or a name such as `memory` that the server resolves.
     pub profile_type: String,
     /// The label selector, in braces.
@@ -35,9 +35,9 @@ pub struct ReadingsRequest {
     /// Maximum number of groups and of functions.
     pub limit: Option<usize>,
     /// The cost by which functions are ranked.
-    pub by: FunctionValue,
+    pub by: SelfOrTotalValue,
     /// The parts that the report must contain.
-    pub include: Vec<Part>,
+    pub include: Vec<OptionalReportPart>,
     /// The exact names of the functions to list. If the report includes callers or callees, they are those of the first function.
     pub functions: Vec<String>,
     /// A regular expression that the whole name of a listed function must match.
@@ -50,7 +50,7 @@ pub struct ReadingsRequest {
     pub stacks: String,
 }
 
-impl ReadingsRequest {
+impl CostReportRequest {
     /// Creates a request for only the total cost of the selected profiles, without tables or time series.
     pub fn new(profile_type: &str, selector: &str, range_ms: [i64; 2]) -> Self {
         Self {
@@ -64,7 +64,7 @@ impl ReadingsRequest {
     /// Encodes the body of the POST request.
     pub(crate) fn form(&self) -> String {
         let stacks = Vec::from_iter((!self.stacks.is_empty()).then(|| self.stacks.clone()));
-        to_urlencoded_form(&ReadingsParameters {
+        to_urlencoded_form(&ProfileReportParameters {
             query: format!("{}{}", self.profile_type, self.selector),
             from: format_time(self.range[0]),
             until: format_time(self.range[1]),
@@ -72,12 +72,12 @@ impl ReadingsRequest {
             include: self.include.iter().map(|part| part.name()).collect(),
             step: self.step_ms.map(|ms| format!("{ms}ms")).unwrap_or_default(),
             limit: self.limit.map(|limit| limit.min(TABLE_ROWS_MAX).to_string()).unwrap_or_default(),
-            by: if self.by == FunctionValue::Own { "self" } else { "total" }.to_owned(),
+            by: if self.by == SelfOrTotalValue::Own { "self" } else { "total" }.to_owned(),
             function: self.functions.clone(),
             regex: self.regex.clone().unwrap_or_default(),
             depth: self.depth.map(|depth| depth.to_string()).unwrap_or_default(),
             max_nodes: self.nodes_max.map(|nodes| nodes.to_string()).unwrap_or_default(),
-            samples: SampleParameters { stacks, ..Default::default() },
+            samples: SampleFilterParameters { stacks, ..Default::default() },
         })
     }
 }
@@ -91,14 +91,14 @@ pub(crate) fn format_time(ms: i64) -> String {
 impl Client {
     /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
     #[boxed]
-    pub async fn fetch_readings(&self, request: &ReadingsRequest) -> Result<Report, CallError> {
+    pub async fn fetch_cost_report(&self, request: &CostReportRequest) -> Result<AggregatedProfileReport, CallError> {
         let response =
             self.send(Method::POST, READINGS_PATH, &[("content-type", FORM_TYPE)], request.form().into()).await?;
         if lacks_route(response.status().as_u16(), content_type(&response)) {
             let message = format!("{}: {NO_READINGS}", mask_url_credentials(self.base_url()));
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
-        let report: Report = self.read_json(response)?;
+        let report: AggregatedProfileReport = self.decode_json_response(response)?;
         // Older servers silently ignore the stack filter. Newer ones repeat it in the report, so fail if it is missing there.
         if report.stacks != request.stacks {
             return Err(anyhow!("the server runs an earlier release, which cannot filter stacks: upgrade it").into());
@@ -119,17 +119,17 @@ pub fn escape_regex(text: &str) -> String {
 }
 
 /// Returns a row's total cost as a fraction of the root's, from 0 to 1.
-pub fn share_of_root(row: &CallRow, tree: &[CallRow]) -> f64 {
+pub fn share_of_root(row: &CallerOrCalleeRow, tree: &[CallerOrCalleeRow]) -> f64 {
     tree.first().filter(|root| root.total.value != 0.0).map_or(0.0, |root| row.total.value / root.total.value)
 }
 
 /// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root
 /// is less than `share_min`. A tree without cost has no rows.
-pub fn prune_call_tree(tree: &[CallRow], depth_max: usize, share_min: f64) -> Vec<&CallRow> {
+pub fn prune_call_tree(tree: &[CallerOrCalleeRow], depth_max: usize, share_min: f64) -> Vec<&CallerOrCalleeRow> {
     // Tolerance for floating-point rounding, so that a row with exactly the minimum share is kept.
     const SLACK: f64 = 1e-12;
     let mut omitted_at = None;
-    let is_within = |row: &&CallRow| {
+    let is_within = |row: &&CallerOrCalleeRow| {
         if omitted_at.is_some_and(|depth| row.depth > depth) {
             return false;
         }
@@ -149,13 +149,13 @@ mod tests {
 
     #[test]
     fn requests_are_forms() {
-        let request = ReadingsRequest {
+        let request = CostReportRequest {
             group_by: vec!["pod".to_owned()],
             step_ms: Some(1_500),
             limit: Some(usize::MAX),
-            include: vec![Part::Series, Part::Callers],
+            include: vec![OptionalReportPart::Series, OptionalReportPart::Callers],
             regex: Some(escape_regex("a.(*b)<c>")),
-            ..ReadingsRequest::new("cpu", "{}", [1, 1_795_359_600_000])
+            ..CostReportRequest::new("cpu", "{}", [1, 1_795_359_600_000])
         };
         let expected = "by=self&from=1000000000000&groupBy=pod&include=series&include=callers&limit=100000&query=cpu%7B%7D\
             &regex=a%5C.%5C%28%5C*b%5C%29%3Cc%3E&step=1500ms&until=1795359600000";

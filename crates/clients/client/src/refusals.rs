@@ -2,7 +2,7 @@
 
 use flamelake_analysis::amount::format_count_with_noun;
 use flamelake_runtime::boxed;
-use flamelake_wire::pushes::{PushOutcome, RefusalList, RefusalSummary};
+use flamelake_wire::pushes::{PushOutcome, PushRefusalSummary, RefusalList};
 
 use crate::Client;
 
@@ -13,12 +13,12 @@ const NAMED_MAX: usize = 3;
 
 /// The pushes that the server rejected in the last hour, newest first. Older servers report none.
 #[derive(Clone, Debug)]
-pub struct RefusedPushes(Vec<RefusalSummary>);
+pub struct RefusedPushes(Vec<PushRefusalSummary>);
 
 impl RefusedPushes {
     /// Describes the pushed profiles that the server did not store, or returns `None` if it stored all. If `services` is not empty, the
     /// description covers only those services, and pushes whose service is unknown. `quote` is applied to untrusted text.
-    pub fn explain(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
+    pub fn describe_unstored_profiles(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
         let is_wanted = |name: &String| services.is_empty() || name.is_empty() || services.contains(name);
         let lost = self.0.iter().filter(|one| one.outcome != PushOutcome::Stored && is_wanted(&one.service_name));
         let mut sentences: Vec<String> = lost.clone().take(NAMED_MAX).map(|one| describe(one, &quote)).collect();
@@ -28,8 +28,8 @@ impl RefusedPushes {
     }
 }
 
-fn describe(refusal: &RefusalSummary, quote: impl Fn(&str) -> String) -> String {
-    let RefusalSummary { service_name, reason, profiles, message, remedy, .. } = refusal;
+fn describe(refusal: &PushRefusalSummary, quote: impl Fn(&str) -> String) -> String {
+    let PushRefusalSummary { service_name, reason, profiles, message, remedy, .. } = refusal;
     let outcome = if refusal.outcome == PushOutcome::Refused { "refused" } else { "dropped" };
     let count = format_count_with_noun(profiles, "profile");
     let service = if service_name.is_empty() { "an unknown service".to_owned() } else { quote(service_name) };
@@ -40,7 +40,7 @@ impl Client {
     /// Fetches the tenant's recently rejected pushes. They only add detail to a message, so any failure gives an empty
     /// list.
     #[boxed]
-    pub async fn refusals(&self) -> RefusedPushes {
+    pub async fn fetch_refused_pushes(&self) -> RefusedPushes {
         RefusedPushes(
             self.get_json(&DISCARDED_PATH[1..]).await.map(|list: RefusalList| list.recent).unwrap_or_default(),
         )
@@ -57,7 +57,7 @@ mod tests {
         let all =
             [one("a", "refused"), one("b", "stored"), one("c", "dropped"), one("d", "refused"), one("e", "refused")];
         let refusals = RefusedPushes(serde_json::from_value(serde_json::json!(all)).unwrap());
-        let explain = |services: &[String]| refusals.explain(services, |text| format!("<{text}>"));
+        let explain = |services: &[String]| refusals.describe_unstored_profiles(services, |text| format!("<{text}>"));
         assert_eq!(
             explain(&["a".to_owned()]).unwrap(),
             "In the last hour, the server refused 2 profiles of <a> (r): <m>. Fix."

@@ -8,7 +8,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 const OPERATORS: [&str; 5] = ["=~", "!~", "!=", "==", "="];
 
 /// Combines the words into one selector. A single selector in braces is passed on unchanged, for the server to parse.
-pub fn build_selector<'a>(services_and_matchers: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
+pub fn build_label_selector<'a>(services_and_matchers: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
     let words: Vec<&str> = services_and_matchers.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
         [] => Ok("{}".to_owned()),
@@ -100,7 +100,7 @@ fn end_of_value(text: &str) -> usize {
 }
 
 /// Adds the matchers of `overriding_selector` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
-pub fn replace_matchers(selector: &str, overriding_selector: &str) -> Result<String, String> {
+pub fn override_label_matchers(selector: &str, overriding_selector: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let own = parse(selector)?;
     let overriding_selector = parse(overriding_selector)?;
@@ -152,22 +152,22 @@ mod tests {
             (&["{a=\"b\", }", "shop"], r#"{a="b", service_name="shop"}"#),
             (&["cpu{a=\"b\"}"], "cpu{a=\"b\"}"),
         ] {
-            let found = build_selector(words.iter().copied()).unwrap();
+            let found = build_label_selector(words.iter().copied()).unwrap();
             assert_eq!(found, expected);
             assert!(Selector::parse(&found).is_ok(), "{found}");
         }
         for bad in ["", "=b", "a~b", "a=\"b", "a=\"b\"c"] {
-            assert!(build_selector([bad]).is_err(), "{bad}");
+            assert!(build_label_selector([bad]).is_err(), "{bad}");
         }
     }
 
     #[test]
     fn what_is_compared_with_replaces_labels() {
-        let of = |other| replace_matchers(r#"{service_name="shop", version="2"}"#, other).unwrap();
+        let of = |other| override_label_matchers(r#"{service_name="shop", version="2"}"#, other).unwrap();
         assert_eq!(of(r#"{version="1"}"#), r#"{service_name="shop",version="1"}"#);
         assert_eq!(of(r#"{service_name="cart"}"#), r#"{version="2",service_name="cart"}"#);
         assert_eq!(of(r#"{pod="a"}"#), r#"{service_name="shop",version="2",pod="a"}"#);
-        assert!(replace_matchers("{", "{}").is_err());
+        assert!(override_label_matchers("{", "{}").is_err());
         assert_eq!(selected_service_names(r#"{service_name="a", x="y", service_name=~"b"}"#), ["a"]);
         assert_eq!(find_misplaced_service_names(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
     }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use futures::future::try_join_all;
 
 use crate::error::ToolError;
@@ -19,7 +19,7 @@ const REPORTS_AT_ONCE: usize = 4;
 /// Settings of the MCP tools that depend on the queried server. They say how to link to its web UI, where time ranges start by default, and
 /// whether to mention gaps in the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DataSourceInfo {
+pub struct McpLinkAndRangeSettings {
     /// Address of the web UI, with a trailing slash.
     pub page: String,
     /// The tenant to put in links. The web UI sends it as `X-Scope-OrgID`.
@@ -30,7 +30,7 @@ pub struct DataSourceInfo {
     pub is_continuous: bool,
 }
 
-impl Default for DataSourceInfo {
+impl Default for McpLinkAndRangeSettings {
     fn default() -> Self {
         Self { page: "/".to_owned(), tenant: None, from: "now-1h", is_continuous: true }
     }
@@ -40,7 +40,7 @@ impl Default for DataSourceInfo {
 pub(crate) struct Context {
     /// The API client. It records only the warnings of this tool call.
     pub(crate) client: Client,
-    pub(crate) site: DataSourceInfo,
+    pub(crate) site: McpLinkAndRangeSettings,
     pub(crate) now_ms: i64,
 }
 
@@ -51,7 +51,7 @@ impl Context {
         profiles: &Profiles,
         names: &[&str],
     ) -> Result<Vec<BTreeMap<String, String>>, ToolError> {
-        let sets = self.client.series(&profiles.selector, names, profiles.range).await?;
+        let sets = self.client.fetch_series_labels(&profiles.selector, names, profiles.range).await?;
         let pairs = sets.into_iter().map(|set| set.labels.into_iter().map(|pair| (pair.name, pair.value)));
         let mut sets: Vec<BTreeMap<String, String>> = pairs.map(Iterator::collect).collect();
         sets.sort();
@@ -60,12 +60,15 @@ impl Context {
     }
 
     /// Returns the rates, averages and tables that the server computes.
-    pub(crate) async fn report(&self, request: &ReadingsRequest) -> Result<Report, ToolError> {
-        Ok(self.client.fetch_readings(request).await?)
+    pub(crate) async fn report(&self, request: &CostReportRequest) -> Result<AggregatedProfileReport, ToolError> {
+        Ok(self.client.fetch_cost_report(request).await?)
     }
 
     /// Returns the report for each request, in the same order.
-    pub(crate) async fn reports(&self, requests: Vec<ReadingsRequest>) -> Result<Vec<Report>, ToolError> {
+    pub(crate) async fn reports(
+        &self,
+        requests: Vec<CostReportRequest>,
+    ) -> Result<Vec<AggregatedProfileReport>, ToolError> {
         let mut reports = Vec::new();
         for some in requests.chunks(REPORTS_AT_ONCE) {
             reports.extend(try_join_all(some.iter().map(|request| self.report(request))).await?);
@@ -76,7 +79,11 @@ impl Context {
     /// Returns the files and lines of the functions in the most expensive stacks. An answer is still useful without them, so a failed
     /// request is ignored.
     pub(crate) async fn locations(&self, profiles: &Profiles) -> SourceLocations {
-        let request = ReadingsRequest { include: vec![Part::Places], limit: Some(PLACES_MAX), ..profiles.request() };
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Places],
+            limit: Some(PLACES_MAX),
+            ..profiles.request()
+        };
         SourceLocations(self.report(&request).await.map(|report| report.places).unwrap_or_default())
     }
 }

@@ -1,7 +1,7 @@
-//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `Destination`, which
+//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `ProfileQueryLink`, which
 //! selects a set of profiles.
 
-use flamelake_analysis::overview::{Destination, EmptyReason};
+use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink};
 use serde_json::{Map, Value, json};
 
 use crate::quote::escape;
@@ -9,7 +9,7 @@ use crate::times::show;
 
 /// Lists the arguments of a tool call that selects the suggested profiles `to`, leaving out empty arguments. The values are not shortened,
 /// because the assistant copies them into its next call.
-fn list_arguments(to: &Destination) -> impl Iterator<Item = (&'static str, String)> {
+fn list_arguments(to: &ProfileQueryLink) -> impl Iterator<Item = (&'static str, String)> {
     let texts = [
         ("service", &to.service),
         ("labels", &to.labels),
@@ -21,24 +21,24 @@ fn list_arguments(to: &Destination) -> impl Iterator<Item = (&'static str, Strin
     texts.chain([("from", show(to.from_ms)), ("until", show(to.until_ms + 999))])
 }
 
-fn tool_of(to: &Destination) -> &'static str {
+fn tool_of(to: &ProfileQueryLink) -> &'static str {
     if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
 }
 
 /// Returns, as text, the MCP tool call that shows the suggested profiles `to`.
-pub(crate) fn write_call(to: &Destination) -> String {
+pub(crate) fn write_call(to: &ProfileQueryLink) -> String {
     let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
 /// Returns, as JSON for MCP's structured content, the tool call that shows the suggested profiles `to`.
-pub(crate) fn call_json(to: &Destination) -> Value {
+pub(crate) fn call_json(to: &ProfileQueryLink) -> Value {
     let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
     json!({ "tool": tool_of(to), "arguments": arguments })
 }
 
 /// Formats the reason for an empty result, with a tool call for each suggested alternative.
-pub(crate) fn write_reason(found: &EmptyReason) -> String {
+pub(crate) fn write_reason(found: &EmptyResultReason) -> String {
     let steps = found.steps.iter().map(|step| format!("\n{}: {}", escape(&step.text), write_call(&step.to)));
     write_advice(&found.text) + &String::from_iter(steps)
 }

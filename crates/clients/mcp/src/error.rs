@@ -28,7 +28,7 @@ impl From<CallError> for ToolError {
 mod tests {
     use axum::Router;
     use flamelake_client::Client;
-    use flamelake_client::readings::ReadingsRequest;
+    use flamelake_client::readings::CostReportRequest;
     use http::StatusCode;
 
     use super::*;
@@ -38,7 +38,7 @@ mod tests {
         let of = async |body: &'static str| {
             let client =
                 Client::in_process(Router::new().fallback(async move || (StatusCode::BAD_REQUEST, body)), None);
-            ToolError::from(client.series("{}", &[], [0, 1]).await.unwrap_err()).0
+            ToolError::from(client.fetch_series_labels("{}", &[], [0, 1]).await.unwrap_err()).0
         };
         assert_eq!(of(r#"{"code":"invalid_argument","message":"no"}"#).await, "no (invalid_argument)");
         assert!(of(r#"{"code":"unauthenticated","message":"no org id"}"#).await.contains("mcp --tenant"));
@@ -50,10 +50,14 @@ mod tests {
     async fn a_server_without_readings_is_told_apart() {
         let client = Client::in_process(Router::new(), None);
         assert!(
-            ToolError::from(client.fetch_readings(&ReadingsRequest::default()).await.unwrap_err())
+            ToolError::from(client.fetch_cost_report(&CostReportRequest::default()).await.unwrap_err())
                 .0
                 .contains("upgrade it")
         );
-        assert!(ToolError::from(client.series("{}", &[], [0, 1]).await.unwrap_err()).0.contains("returned 404"));
+        assert!(
+            ToolError::from(client.fetch_series_labels("{}", &[], [0, 1]).await.unwrap_err())
+                .0
+                .contains("returned 404")
+        );
     }
 }

@@ -15,7 +15,7 @@ use rmcp::service::RequestContext;
 use rmcp::{RoleServer, ServerHandler, ServiceExt as _};
 
 use crate::blocking::poll_blocking;
-use crate::context::{Context, DataSourceInfo};
+use crate::context::{Context, McpLinkAndRangeSettings};
 use crate::error::ToolError;
 use crate::local::LocalRoutes;
 use crate::page::format_error;
@@ -27,7 +27,7 @@ pub(crate) enum Backend {
     /// The query routes of this process, called as the tenant of each MCP request.
     Local(Arc<LocalRoutes>),
     /// A remote server, called with the credentials of the user who started this process.
-    Remote(Client, DataSourceInfo),
+    Remote(Client, McpLinkAndRangeSettings),
 }
 
 /// Handles MCP requests. It is cheap to clone and keeps no state between requests.
@@ -41,9 +41,9 @@ pub(crate) struct Handler {
 ///
 /// # Errors
 /// Fails if the assistant does not complete the protocol's handshake, or if its messages cannot be read.
-pub fn serve_stdio(
+pub fn serve_mcp_on_stdio(
     client: Client,
-    settings: DataSourceInfo,
+    settings: McpLinkAndRangeSettings,
     clock: SharedClock,
 ) -> BoxFuture<'static, std::io::Result<()>> {
     let handler = Handler::new(Backend::Remote(client, settings), clock);
@@ -71,7 +71,7 @@ impl Handler {
                 (routes.client(parts), routes.site(parts))
             }
         };
-        Ok(Context { client: client.with_separate_warnings(), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
+        Ok(Context { client: client.with_new_warning_collector(), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
     }
 }
 

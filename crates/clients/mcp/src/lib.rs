@@ -24,6 +24,6 @@ mod handler;
 mod blocking;
 mod http;
 
-pub use self::http::routes;
-pub use context::DataSourceInfo;
-pub use handler::serve_stdio;
+pub use self::http::build_mcp_routes;
+pub use context::McpLinkAndRangeSettings;
+pub use handler::serve_mcp_on_stdio;

@@ -4,7 +4,7 @@
 //! `quote`). If not all rows fit, those with the lowest weight are omitted. The budget applies to the text and to the structured content
 //! separately.
 
-use flamelake_analysis::reading::Note;
+use flamelake_analysis::reading::QueryResultCaveat;
 use serde_json::{Map, Value, json};
 
 use crate::error::ToolError;
@@ -82,7 +82,7 @@ impl Page {
     }
 
     /// Appends the server's notes like [`Self::note`].
-    pub(crate) fn notes(&mut self, notes: &[Note]) {
+    pub(crate) fn notes(&mut self, notes: &[QueryResultCaveat]) {
         for note in notes {
             let mut text = escape(&note.text);
             if let Some((end, _)) = text.char_indices().nth(NOTE_CHARS_MAX) {

@@ -1,8 +1,8 @@
 //! The profiles that a tool call selects, and the requests to `/api/v1/readings` for their rates, averages and tables.
 
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
-use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::readings::CostReportRequest;
 use flamelake_model::selector::Selector;
 
 use crate::error::ToolError;
@@ -45,22 +45,22 @@ impl Profiles {
     }
 
     /// Like [`Self::title`], with the range that the server has read.
-    pub(crate) fn title_of(&self, report: &Report) -> String {
+    pub(crate) fn title_of(&self, report: &AggregatedProfileReport) -> String {
         Self { range: [report.from_ms, report.until_ms], ..self.clone() }.title()
     }
 
     /// Starts a request for a report about the selection.
-    pub(crate) fn request(&self) -> ReadingsRequest {
-        ReadingsRequest {
+    pub(crate) fn request(&self) -> CostReportRequest {
+        CostReportRequest {
             stacks: self.stacks.clone(),
-            ..ReadingsRequest::new(&self.type_id, &self.selector, self.range)
+            ..CostReportRequest::new(&self.type_id, &self.selector, self.range)
         }
     }
 
     /// Like [`Self::request`], for the profiles with one value of a label. An empty value selects those without the label.
-    pub(crate) fn request_for(&self, label: &str, value: &str) -> Result<ReadingsRequest, ToolError> {
+    pub(crate) fn request_for(&self, label: &str, value: &str) -> Result<CostReportRequest, ToolError> {
         let selector = Selector::parse(&self.selector).map_err(|error| ToolError(error.message))?;
-        Ok(ReadingsRequest { selector: selector.with_equal(label, value).to_string(), ..self.request() })
+        Ok(CostReportRequest { selector: selector.with_equal(label, value).to_string(), ..self.request() })
     }
 }
 

@@ -1,11 +1,13 @@
 //! Formats the server's rates, averages and sums for an answer, so that the text and the structured content agree.
 
-use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::reading_text::{format_explanation_suffix, is_average_of_several, value_in_profile_unit};
-use flamelake_analysis::report::{Amount, Report};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_analysis::reading_text::{
+    format_aggregation_details, is_average_of_several_processes, value_in_profile_unit,
+};
+use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal};
 use serde_json::{Value, json};
 
-use crate::context::DataSourceInfo;
+use crate::context::McpLinkAndRangeSettings;
 use crate::page::Page;
 use crate::quote::escape;
 use crate::times::show;
@@ -14,19 +16,19 @@ use crate::times::show;
 const DIGITS: usize = 4;
 
 /// Formats a rate, average or sum with an explanation: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
-pub(crate) fn explain(whole: &Reading, unit: &str) -> String {
-    let average = if whole.measure == Measure::Average { " on average" } else { "" };
-    escape(&format!("{}{average}{}", whole.text, format_explanation_suffix(whole, unit)))
+pub(crate) fn explain(whole: &AggregatedProfileValue, unit: &str) -> String {
+    let average = if whole.measure == AggregationMethod::Average { " on average" } else { "" };
+    escape(&format!("{}{average}{}", whole.text, format_aggregation_details(whole, unit)))
 }
 
 /// Formats a part of the total `whole`, such as the cost of one function. If the total is an average, appends "on average per process".
-pub(crate) fn explain_part(part: &Amount, whole: &Reading) -> String {
-    let average = if whole.measure == Measure::Average { " on average per process" } else { "" };
+pub(crate) fn explain_part(part: &CostWithShareOfTotal, whole: &AggregatedProfileValue) -> String {
+    let average = if whole.measure == AggregationMethod::Average { " on average per process" } else { "" };
     format!("{}{average}", escape(&part.text))
 }
 
 /// Converts a cost to JSON for structured content, in the unit of the profile type.
-pub(crate) fn cost(measure: Measure, sum: i64, value: f64) -> Value {
+pub(crate) fn cost(measure: AggregationMethod, sum: i64, value: f64) -> Value {
     json!(value_in_profile_unit(measure, sum, value) as f64)
 }
 
@@ -40,12 +42,12 @@ pub(crate) fn reading(value: f64) -> Value {
 ///
 /// - The unit, and whether the cost is a rate, average or sum, are added if they differ from those of the total cost `whole`.
 /// - If the cost is an average over several processes, the number of processes and their combined cost are added.
-pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
+pub(crate) fn qualify_row(row: &mut Value, group: &AggregatedProfileValue, whole: &AggregatedProfileValue) {
     if (group.measure, &group.value_unit) != (whole.measure, &whole.value_unit) {
         row["measure"] = json!(group.measure);
         row["reading_unit"] = json!(escape(&group.value_unit));
     }
-    if is_average_of_several(group) {
+    if is_average_of_several_processes(group) {
         row["processes"] = reading(group.processes);
         row["together"] = reading(group.together);
     }
@@ -53,7 +55,7 @@ pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
 
 /// Adds the fields that every answer with costs contains. They state the units, whether values are rates, averages or sums, and which
 /// profiles were read. The server's notes are added too.
-pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &DataSourceInfo) {
+pub(crate) fn write_facts(page: &mut Page, report: &AggregatedProfileReport, site: &McpLinkAndRangeSettings) {
     let whole = &report.total;
     page.fact("unit", json!(escape(&report.unit)));
     page.fact("measure", json!(whole.measure));
@@ -70,7 +72,7 @@ pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &DataSourceInf
 
 /// Adds the server's notes to the answer, except the one about omitted rows. The tools write that note themselves,
 /// naming their own arguments.
-pub(crate) fn write_notes(page: &mut Page, report: &Report, site: &DataSourceInfo) {
+pub(crate) fn write_notes(page: &mut Page, report: &AggregatedProfileReport, site: &McpLinkAndRangeSettings) {
     let is_relevant = |kind: &str| match kind {
         "rows_left_out" => false,
         "partial_coverage" => site.is_continuous,
@@ -85,17 +87,17 @@ mod tests {
 
     #[test]
     fn states_are_averages_and_cpu_time_is_cores() {
-        let of = |measure, text: &str, sum| Reading {
+        let of = |measure, text: &str, sum| AggregatedProfileValue {
             measure,
             text: text.to_owned(),
             sum,
             profiles: 4,
-            ..Reading::default()
+            ..AggregatedProfileValue::default()
         };
-        assert_eq!(explain(&of(Measure::Average, "1.00MiB", 4 << 20), "bytes"), "1.00MiB on average");
-        let cpu = of(Measure::Rate, "0.500 cores", 1_800_000_000_000);
+        assert_eq!(explain(&of(AggregationMethod::Average, "1.00MiB", 4 << 20), "bytes"), "1.00MiB on average");
+        let cpu = of(AggregationMethod::Rate, "0.500 cores", 1_800_000_000_000);
         assert_eq!(explain(&cpu, "nanoseconds"), "0.500 cores (30.0 min in 4 profiles)");
-        assert_eq!(explain(&of(Measure::Sum, "1.00KiB", 1024), "bytes"), "1.00KiB");
+        assert_eq!(explain(&of(AggregationMethod::Sum, "1.00KiB", 1024), "bytes"), "1.00KiB");
     }
 
     #[test]

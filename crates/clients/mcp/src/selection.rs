@@ -1,6 +1,8 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
-use flamelake_analysis::kind::{group_types_by_measurement, resolve_profile_types, warn_if_memory_means_allocations};
+use flamelake_analysis::kind::{
+    group_types_by_measurement, resolve_profile_types, warning_if_memory_resolved_to_allocations,
+};
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_config::find_most_similar;
@@ -64,7 +66,10 @@ impl SelectionArgs {
             return resolved;
         }
         match (
-            context.client.fetch_empty_reason(self.profile_type.trim(), &profiles.selector, profiles.range).await,
+            context
+                .client
+                .fetch_reason_for_empty_result(self.profile_type.trim(), &profiles.selector, profiles.range)
+                .await,
             resolved,
         ) {
             (None, resolved) => resolved,
@@ -104,7 +109,7 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
             let type_id = match &stored_types[..] {
                 // The name `memory` has resolved to allocation profiles, which the user may not expect. Send that name instead of the type
                 // ID, because only then does the server add a warning about it.
-                _ if warn_if_memory_means_allocations(name, &stored_types).is_some() => name.to_owned(),
+                _ if warning_if_memory_resolved_to_allocations(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
                 several if name.is_empty() => group_types_by_measurement(several).remove(0).name,
                 _ => name.to_owned(),
@@ -139,7 +144,7 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
     };
     let cut = context.client.shortened_range_warning().map_or_else(String::new, |cut| format!(" ({cut})"));
     let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
-    let refused = context.client.refusals().await.explain(&wanted, quote);
+    let refused = context.client.fetch_refused_pushes().await.describe_unstored_profiles(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
     let selector = escape(&profiles.selector);
     let range = show_range(profiles.range);
@@ -152,7 +157,7 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> 
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
     // Accept label values without quotes, as the command line and the web UI do.
-    let braced = flamelake_client::selector::build_selector([braced.as_str()]).unwrap_or(braced);
+    let braced = flamelake_client::selector::build_label_selector([braced.as_str()]).unwrap_or(braced);
     let parsed = Selector::parse(&braced).map_err(|error| {
         let wrong = escape(labels);
         ToolError(format!(

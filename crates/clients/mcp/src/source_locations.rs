@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::report::Place;
+use flamelake_analysis::report::SourceFileLine;
 
 use crate::quote::{escape, quote};
 
 /// The source file and costliest line of each function, by function name.
 #[derive(Debug, Default)]
-pub(crate) struct SourceLocations(pub(crate) BTreeMap<String, Place>);
+pub(crate) struct SourceLocations(pub(crate) BTreeMap<String, SourceFileLine>);
 
 impl SourceLocations {
     /// Returns a suffix such as ` at "shop/cart.go:42"`, or an empty string if the location is unknown.

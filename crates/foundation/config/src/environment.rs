@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The source of environment variables: the process, or a table in tests.
 #[derive(Clone)]
-pub enum EnvVariables {
+pub enum EnvVariableSource {
     /// The variables of this process.
     Process,
     /// Only the variables in this table.
@@ -21,7 +21,7 @@ pub(crate) enum ExpandError {
     Broken,
 }
 
-impl EnvVariables {
+impl EnvVariableSource {
     /// The value of a variable.
     pub fn get(&self, name: &str) -> Option<String> {
         match self {
@@ -70,7 +70,7 @@ impl EnvVariables {
 }
 
 /// Prints only the names, because the values may be secrets.
-impl fmt::Debug for EnvVariables {
+impl fmt::Debug for EnvVariableSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Process => f.write_str("Process"),
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn variables_are_replaced() {
         let environment =
-            EnvVariables::Table([("A", "1"), ("EMPTY", "")].map(|(k, v)| (k.to_owned(), v.to_owned())).into());
+            EnvVariableSource::Table([("A", "1"), ("EMPTY", "")].map(|(k, v)| (k.to_owned(), v.to_owned())).into());
         for (text, expected) in [
             ("plain", Ok("plain")),
             ("${A}", Ok("1")),

@@ -1,10 +1,10 @@
 //! Parses flags in all the forms that existing manifests use: one or two dashes, `=` or a space, and booleans with or without a value.
 
-use crate::{ConfigError, KeySpec, normalise_key};
+use crate::{ConfigError, ConfigKeySpec, normalise_key};
 
 /// Flags in command-line order, not yet checked against the known keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Flags {
+pub struct CommandLineFlags {
     /// The normalised key and the value of each flag.
     pub given: Vec<(String, String)>,
 }
@@ -16,9 +16,9 @@ pub fn flag_name(argument: &str) -> Option<String> {
     (!name.is_empty() && !name.starts_with('-')).then(|| normalise_key(name))
 }
 
-impl Flags {
+impl CommandLineFlags {
     /// Parses a command line. `specs` identifies the boolean flags, which need no value.
-    pub fn parse(arguments: &[String], specs: &[KeySpec]) -> Result<Self, ConfigError> {
+    pub fn parse(arguments: &[String], specs: &[ConfigKeySpec]) -> Result<Self, ConfigError> {
         let mut given = Vec::new();
         let mut rest = arguments.iter().peekable();
         while let Some(argument) = rest.next() {
@@ -43,7 +43,7 @@ impl Flags {
     }
 
     /// Removes all occurrences of a flag and returns the last value.
-    pub fn take(&mut self, key: &str) -> Option<String> {
+    pub fn take_flag_value(&mut self, key: &str) -> Option<String> {
         let last = self.given.iter().rev().find(|(name, _)| name == key).map(|(_, value)| value.clone());
         self.given.retain(|(name, _)| name != key);
         last

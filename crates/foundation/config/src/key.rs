@@ -2,7 +2,7 @@
 
 /// The description of one configuration key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeySpec {
+pub struct ConfigKeySpec {
     /// The flag's name, which is also the dotted path in YAML (`server.http-listen-port`).
     pub key: &'static str,
     /// Other names of the key, spelled with dashes.

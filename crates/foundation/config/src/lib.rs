@@ -1,7 +1,7 @@
 //! Configuration from one YAML file and flags: typed, self-documenting keys, and per-tenant limits.
 //!
 //! Each crate declares its keys with [`section!`], and the binary combines the sections. This crate does not depend on roles or the network
-//! and starts no thread, so the caller must run [`TenantLimits::reload`] periodically.
+//! and starts no thread, so the caller must run [`TenantLimits::reload_and_report_if_changed`] periodically.
 
 mod key;
 mod section;
@@ -28,27 +28,27 @@ mod error;
 
 pub use byte_size::ByteSize;
 pub use duration::{format_duration, parse_duration};
-pub use environment::EnvVariables;
+pub use environment::EnvVariableSource;
 pub use error::{ConfigError, UnknownKey};
-pub use flags::{Flags, flag_name};
-pub use key::{KeySpec, normalise_key};
-pub use limits::{Limits, LimitsSource, RETENTION_PLAUSIBLE_MIN};
-pub use max_nodes::MaxNodes;
+pub use flags::{CommandLineFlags, flag_name};
+pub use key::{ConfigKeySpec, normalise_key};
+pub use limits::{Limits, LimitsSource, SHORTEST_PLAUSIBLE_RETENTION_PERIOD};
+pub use max_nodes::FlameGraphNodeLimit;
 pub use nearest::find_most_similar;
-pub use parse::FromText;
-pub use reference::{KeysToShow, render_help, render_markdown, render_yaml};
-pub use relabel::BuiltInRulesPosition;
+pub use parse::ConfigValueType;
+pub use reference::{KeysToShow, render_config_as_yaml, render_config_help, render_config_reference_markdown};
+pub use relabel::BuiltInRelabelRulesPosition;
 pub use secret::{Secret, mask_url_credentials};
-pub use section::Section;
+pub use section::ConfigSection;
 pub use tenant_limits::TenantLimits;
 pub use text_file::{read_text, trim_blank_lines};
 pub use values::ConfiguredValues;
-pub use word::KeywordValue;
+pub use word::CaseInsensitiveKeyword;
 
 /// Helpers for the expansion of [`section!`].
 #[doc(hidden)]
 pub mod __private {
-    pub use crate::section::{aliases, join_doc};
+    pub use crate::section::{join_doc_comment_lines, list_config_key_aliases};
 }
 
 #[cfg(test)]

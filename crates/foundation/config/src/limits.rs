@@ -8,15 +8,15 @@ use flamelake_model::TenantId;
 use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::recording_rule::ConfiguredRecordingRules;
 use flamelake_model::relabel::RelabelRules;
-use flamelake_model::usage_group::{SamplingRules, UsageGroups};
+use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
-use crate::{BuiltInRulesPosition, ByteSize, Secret};
+use crate::{BuiltInRelabelRulesPosition, ByteSize, Secret};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
 /// The shortest retention period that is likely to be intended. A shorter one is probably a mistake, such as `6m`, which means six minutes
 /// and not six months.
-pub const RETENTION_PLAUSIBLE_MIN: Duration = HOUR;
+pub const SHORTEST_PLAUSIBLE_RETENTION_PERIOD: Duration = HOUR;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 crate::section! {
@@ -78,7 +78,7 @@ crate::section! {
         /// Whether the built-in relabelling rules run before or after the tenant's rules: `first`, `last` or `disabled`. For example, one
         /// built-in rule renames `godeltaprof_memory` to `memory`.
         "distributor.ingestion-relabeling-default-rules-position"
-            => pub ingestion_relabeling_default_rules_position: BuiltInRulesPosition = BuiltInRulesPosition::First,
+            => pub ingestion_relabeling_default_rules_position: BuiltInRelabelRulesPosition = BuiltInRelabelRulesPosition::First,
         /// Prometheus relabelling rules that decide which sample types are stored. Only `keep` and `drop` are allowed. The rules see the
         /// labels of the series, `__type__` and `__unit__`.
         "distributor.sample-type-relabeling-rules" => pub sample_type_relabeling_rules: RelabelRules = RelabelRules::default(),
@@ -87,7 +87,7 @@ crate::section! {
         "distributor.usage-groups" => pub distributor_usage_groups: UsageGroups = UsageGroups::default(),
         /// Share of the pushed profiles to store in full, for each group in `distributor.usage-groups`. Depending on the rule, the
         /// remaining profiles are either dropped and counted, or stored as totals without stacks.
-        "distributor.sampling" => pub distributor_sampling: SamplingRules = SamplingRules::default(),
+        "distributor.sampling" => pub distributor_sampling: UsageGroupSamplingRules = UsageGroupSamplingRules::default(),
         /// If true, label names may contain any UTF-8 text. If false, `.` becomes `_`, and names with characters other than letters, digits
         /// and `_` are refused.
         "validation.disable-label-sanitization" => pub disable_label_sanitization: bool = true,
@@ -167,13 +167,13 @@ fn list_labels(meanings: &[LabelMeaning]) -> Vec<String> {
 impl Limits {
     /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
     /// hourly sums.
-    pub fn age_for_hourly_sums(&self) -> Option<Duration> {
+    pub fn age_when_profiles_are_summed_hourly(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
 
     /// Refuses an `hourly-retention-period` that is shorter than `retention-period`. Such a value is usually a mistake, such as `13m` meant
     /// as months, and would make all hourly sums expire.
-    pub fn check_retentions(&self, origin: &str) -> Result<(), crate::ConfigError> {
+    pub fn check_hourly_retention_is_not_shorter(&self, origin: &str) -> Result<(), crate::ConfigError> {
         if self.hourly_retention_period.is_zero() || self.hourly_retention_period >= self.retention_period {
             return Ok(());
         }
@@ -189,8 +189,8 @@ impl Limits {
     }
 
     /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
-    pub fn total_retention(&self) -> Duration {
-        self.age_for_hourly_sums().map_or(self.retention_period, |_| self.hourly_retention_period)
+    pub fn longest_retention_period(&self) -> Duration {
+        self.age_when_profiles_are_summed_hourly().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }
 

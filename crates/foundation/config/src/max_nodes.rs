@@ -4,12 +4,12 @@ use flamelake_model::StatusError;
 
 /// A validated limit on the number of nodes in a flame graph. `None` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MaxNodes(pub Option<usize>);
+pub struct FlameGraphNodeLimit(pub Option<usize>);
 
-impl MaxNodes {
+impl FlameGraphNodeLimit {
     /// Validates the node limit of a request. A `requested_nodes` value of 0 selects `default_nodes`. If `max_nodes` is not 0, values above it and negative
     /// values are refused.
-    pub fn check(requested_nodes: i64, default_nodes: i64, max_nodes: i64) -> Result<Self, StatusError> {
+    pub fn from_requested_limit(requested_nodes: i64, default_nodes: i64, max_nodes: i64) -> Result<Self, StatusError> {
         let requested_nodes = if requested_nodes == 0 { default_nodes } else { requested_nodes };
         if max_nodes > 0 && requested_nodes > max_nodes {
             return Err(StatusError::invalid_argument(format!(
@@ -21,11 +21,11 @@ impl MaxNodes {
                 "max flamegraph nodes limit must be set (max allowed {max_nodes})"
             )));
         }
-        Ok(Self::without_default_or_max(requested_nodes))
+        Ok(Self::from_unchecked_limit(requested_nodes))
     }
 
     /// Uses the requested node limit without applying a default or a maximum. 0 and negative values mean unlimited.
-    pub fn without_default_or_max(requested_nodes: i64) -> Self {
+    pub fn from_unchecked_limit(requested_nodes: i64) -> Self {
         Self(usize::try_from(requested_nodes).ok().filter(|nodes| *nodes > 0))
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::{ByteSize, Secret, format_duration, parse_duration};
 
 /// A configuration value with a text form.
-pub trait FromText: Sized {
+pub trait ConfigValueType: Sized {
     /// The name of the type in the documentation.
     const KIND: &'static str;
     /// Describes valid input for error messages, with an example.
@@ -19,11 +19,11 @@ pub trait FromText: Sized {
     /// Parses a value. `None` if the text is invalid.
     fn from_text(text: &str) -> Option<Self>;
 
-    /// Formats the value so that [`FromText::from_text`] reads it back. Secrets are masked instead.
+    /// Formats the value so that [`ConfigValueType::from_text`] reads it back. Secrets are masked instead.
     fn to_text(&self) -> String;
 }
 
-impl FromText for bool {
+impl ConfigValueType for bool {
     const KIND: &'static str = "bool";
     const EXPECTED: &'static str = "true or false";
 
@@ -42,7 +42,7 @@ impl FromText for bool {
 
 macro_rules! number {
     ($type:ty, $kind:literal, $expected:literal) => {
-        impl FromText for $type {
+        impl ConfigValueType for $type {
             const KIND: &'static str = $kind;
             const EXPECTED: &'static str = $expected;
 
@@ -63,7 +63,7 @@ number!(u64, "number", "a whole number that is not negative");
 number!(usize, "number", "a whole number that is not negative");
 number!(i64, "number", "a whole number");
 
-impl FromText for f64 {
+impl ConfigValueType for f64 {
     const KIND: &'static str = "decimal";
     const EXPECTED: &'static str = "a number such as 4 or 0.5";
 
@@ -76,7 +76,7 @@ impl FromText for f64 {
     }
 }
 
-impl FromText for String {
+impl ConfigValueType for String {
     const KIND: &'static str = "text";
     const EXPECTED: &'static str = "text";
 
@@ -89,7 +89,7 @@ impl FromText for String {
     }
 }
 
-impl FromText for Vec<String> {
+impl ConfigValueType for Vec<String> {
     const KIND: &'static str = "list";
     const EXPECTED: &'static str = "a comma-separated list";
 
@@ -102,7 +102,7 @@ impl FromText for Vec<String> {
     }
 }
 
-impl FromText for Duration {
+impl ConfigValueType for Duration {
     const KIND: &'static str = "duration";
     const EXPECTED: &'static str = "a duration such as 1h30m, 7d, 1.5h, 500ms or 0";
 
@@ -115,7 +115,7 @@ impl FromText for Duration {
     }
 }
 
-impl FromText for ByteSize {
+impl ConfigValueType for ByteSize {
     const KIND: &'static str = "size";
     const EXPECTED: &'static str = "a size such as 64MiB, 1.5GiB, 100MB or a number of bytes";
 
@@ -128,7 +128,7 @@ impl FromText for ByteSize {
     }
 }
 
-impl FromText for Secret {
+impl ConfigValueType for Secret {
     const KIND: &'static str = "secret";
     const EXPECTED: &'static str = "text";
     const SECRET: bool = true;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
 use serde::{Deserialize, Serialize};
 
-use crate::FromText;
+use crate::ConfigValueType;
 use crate::yaml::parse_with_underscores;
 
 /// A rule in the configuration's syntax, which rejects unknown fields.
@@ -36,7 +36,7 @@ impl From<&RecordingRuleSpec> for RuleConfig {
     }
 }
 
-impl FromText for ConfiguredRecordingRules {
+impl ConfigValueType for ConfiguredRecordingRules {
     const STRUCTURED: bool = true;
     const KIND: &'static str = "recording rules";
     const EXPECTED: &'static str = "recording rules such as [{metric_name: profiles_cpu, matchers: \

@@ -4,11 +4,11 @@ use std::fmt::Write;
 
 use serde_yaml_ng::{Mapping, Value};
 
-use crate::{ConfiguredValues, KeySpec, Section, mask_url_credentials};
+use crate::{ConfigKeySpec, ConfigSection, ConfiguredValues, mask_url_credentials};
 
 /// Keys by section, in the order of their declaration.
-fn sections(specs: &[KeySpec]) -> Vec<(&str, Vec<&KeySpec>)> {
-    let mut sections: Vec<(&str, Vec<&KeySpec>)> = Vec::new();
+fn sections(specs: &[ConfigKeySpec]) -> Vec<(&str, Vec<&ConfigKeySpec>)> {
+    let mut sections: Vec<(&str, Vec<&ConfigKeySpec>)> = Vec::new();
     for spec in specs {
         match sections.iter_mut().find(|(about, _)| *about == spec.section) {
             Some((_, keys)) => keys.push(spec),
@@ -24,7 +24,7 @@ fn title(about: &str) -> (&str, &str) {
 }
 
 /// Renders the help text for a terminal that is `terminal_columns` wide.
-pub fn render_help(specs: &[KeySpec], terminal_columns: usize) -> String {
+pub fn render_config_help(specs: &[ConfigKeySpec], terminal_columns: usize) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
@@ -41,7 +41,7 @@ pub fn render_help(specs: &[KeySpec], terminal_columns: usize) -> String {
     out
 }
 
-fn default_of(spec: &KeySpec) -> String {
+fn default_of(spec: &ConfigKeySpec) -> String {
     if spec.default.is_empty() { String::new() } else { format!(" (default {})", spec.default) }
 }
 
@@ -69,7 +69,7 @@ fn wrap(out: &mut String, text: &str, indent: usize, columns: usize) {
 }
 
 /// Renders the keys as sections of a Markdown page.
-pub fn render_markdown(specs: &[KeySpec]) -> String {
+pub fn render_config_reference_markdown(specs: &[ConfigKeySpec]) -> String {
     let mut out = String::new();
     for (about, keys) in sections(specs) {
         let (name, sentence) = title(about);
@@ -93,7 +93,7 @@ pub fn render_markdown(specs: &[KeySpec]) -> String {
 }
 
 /// Spells an alias for the documentation. Limits are shown with underscores, as they are usually written in YAML.
-fn alias_text(alias: &str, spec: &KeySpec) -> String {
+fn alias_text(alias: &str, spec: &ConfigKeySpec) -> String {
     match alias.strip_prefix("limits.") {
         Some(_) => format!("limits.{}", spec.field),
         None => alias.to_owned(),
@@ -113,7 +113,11 @@ pub enum KeysToShow {
 
 /// Renders the configuration as YAML that can be loaded again. Secrets are masked. Values from environment variables are shown unexpanded,
 /// because variables often hold secrets.
-pub fn render_yaml<S: Section>(section: &S, values: &ConfiguredValues, keys_to_show: KeysToShow) -> String {
+pub fn render_config_as_yaml<S: ConfigSection>(
+    section: &S,
+    values: &ConfiguredValues,
+    keys_to_show: KeysToShow,
+) -> String {
     let mut root = Mapping::new();
     for (spec, text) in S::keys().into_iter().zip(section.texts()) {
         let text = match keys_to_show {
@@ -131,7 +135,7 @@ pub fn render_yaml<S: Section>(section: &S, values: &ConfiguredValues, keys_to_s
     serde_yaml_ng::to_string(&root).unwrap_or_else(|error| format!("# cannot be shown: {error}\n"))
 }
 
-fn to_yaml(text: &str, spec: &KeySpec) -> Value {
+fn to_yaml(text: &str, spec: &ConfigKeySpec) -> Value {
     match spec.kind {
         // Write a structured value as a YAML block and not as a string. In a string, `${…}` would be expanded as an environment variable
         // when the output is loaded again.

@@ -2,10 +2,10 @@
 
 use flamelake_model::relabel::{RelabelConfig, RelabelRules};
 
-use crate::FromText;
+use crate::ConfigValueType;
 use crate::yaml::parse_with_underscores;
 
-impl FromText for RelabelRules {
+impl ConfigValueType for RelabelRules {
     const STRUCTURED: bool = true;
     const KIND: &'static str = "rules";
     const EXPECTED: &'static str =
@@ -29,7 +29,7 @@ impl FromText for RelabelRules {
 
 /// When the built-in relabelling rules run, relative to a tenant's own.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum BuiltInRulesPosition {
+pub enum BuiltInRelabelRulesPosition {
     /// Before the tenant's rules.
     #[default]
     First,
@@ -39,7 +39,7 @@ pub enum BuiltInRulesPosition {
     Disabled,
 }
 
-impl FromText for BuiltInRulesPosition {
+impl ConfigValueType for BuiltInRelabelRulesPosition {
     const KIND: &'static str = "position";
     const EXPECTED: &'static str = "first, last or disabled";
 

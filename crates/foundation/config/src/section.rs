@@ -1,15 +1,15 @@
 //! Configuration sections: structs whose fields are keys, declared once with the `section!` macro.
 
-use crate::{ConfigError, ConfiguredValues, KeySpec};
+use crate::{ConfigError, ConfigKeySpec, ConfiguredValues};
 
 /// A group of configuration keys. The `section!` macro implements it.
-pub trait Section: Sized {
+pub trait ConfigSection: Sized {
     /// The name of an optional YAML block in which the section's keys can also be set, using the names of their struct fields. For example,
     /// the block `limits` makes `limits.retention_period` an alias of `retention-period`.
     const BLOCK: Option<&'static str> = None;
 
     /// The keys in the order of their declaration.
-    fn keys() -> Vec<KeySpec>;
+    fn keys() -> Vec<ConfigKeySpec>;
 
     /// Loads the keys that `values` sets, and keeps the others from `base`.
     fn load_over(base: Self, values: &mut ConfiguredValues) -> Result<Self, ConfigError>;
@@ -17,25 +17,25 @@ pub trait Section: Sized {
     /// Loads the keys that `values` sets, and uses defaults for the others.
     fn load(values: &mut ConfiguredValues) -> Result<Self, ConfigError>;
 
-    /// The value of each key as text, in the order of [`Section::keys`]. Secrets are masked.
+    /// The value of each key as text, in the order of [`ConfigSection::keys`]. Secrets are masked.
     fn texts(&self) -> Vec<String>;
 }
 
 /// Joins the lines of a doc comment into one string.
 #[doc(hidden)]
-pub fn join_doc(lines: &[&str]) -> String {
+pub fn join_doc_comment_lines(lines: &[&str]) -> String {
     lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the alternative names of a configuration key. These are the declared aliases in `declared_aliases`. If the key's section has a YAML
 /// block, `<block>.<field>` is added, such as `limits.retention-period`.
 #[doc(hidden)]
-pub fn aliases(yaml_block: Option<&str>, field_name: &str, declared_aliases: &[&str]) -> Vec<String> {
+pub fn list_config_key_aliases(yaml_block: Option<&str>, field_name: &str, declared_aliases: &[&str]) -> Vec<String> {
     let in_block = yaml_block.map(|yaml_block| crate::normalise_key(&format!("{yaml_block}.{field_name}")));
     declared_aliases.iter().map(|alias| (*alias).to_owned()).chain(in_block).collect()
 }
 
-/// Declares a section: its struct, with `Default`, `Clone`, `Debug` and [`Section`].
+/// Declares a section: its struct, with `Default`, `Clone`, `Debug` and [`ConfigSection`].
 ///
 /// ```ignore
 /// flamelake_config::section! {
@@ -82,30 +82,30 @@ macro_rules! section {
             }
         }
 
-        impl $crate::Section for $name {
+        impl $crate::ConfigSection for $name {
             $( const BLOCK: ::core::option::Option<&'static str> = ::core::option::Option::Some($block); )?
 
-            fn keys() -> ::std::vec::Vec<$crate::KeySpec> {
+            fn keys() -> ::std::vec::Vec<$crate::ConfigKeySpec> {
                 #[allow(unused_variables, reason = "a section may consist of other sections only")]
-                let about = $crate::__private::join_doc(&[$($about),*]);
+                let about = $crate::__private::join_doc_comment_lines(&[$($about),*]);
                 #[allow(unused_variables, reason = "a section may consist of other sections only")]
                 let base = Self::default();
                 #[allow(unused_mut, reason = "pushes only what is nested")]
-                let mut keys: ::std::vec::Vec<$crate::KeySpec> = ::std::vec![
-                    $( $crate::KeySpec {
+                let mut keys: ::std::vec::Vec<$crate::ConfigKeySpec> = ::std::vec![
+                    $( $crate::ConfigKeySpec {
                         key: $key,
-                        aliases: $crate::__private::aliases(
-                            <Self as $crate::Section>::BLOCK, ::core::stringify!($field), &[$($alias),*]),
+                        aliases: $crate::__private::list_config_key_aliases(
+                            <Self as $crate::ConfigSection>::BLOCK, ::core::stringify!($field), &[$($alias),*]),
                         field: ::core::stringify!($field),
-                        kind: <$type as $crate::FromText>::KIND,
-                        default: $crate::FromText::to_text(&base.$field),
-                        doc: $crate::__private::join_doc(&[$($doc),*]),
+                        kind: <$type as $crate::ConfigValueType>::KIND,
+                        default: $crate::ConfigValueType::to_text(&base.$field),
+                        doc: $crate::__private::join_doc_comment_lines(&[$($doc),*]),
                         section: about.clone(),
-                        secret: <$type as $crate::FromText>::SECRET,
-                        structured: <$type as $crate::FromText>::STRUCTURED,
+                        secret: <$type as $crate::ConfigValueType>::SECRET,
+                        structured: <$type as $crate::ConfigValueType>::STRUCTURED,
                     }, )*
                 ];
-                $($( keys.extend(<$nested_type as $crate::Section>::keys()); )*)?
+                $($( keys.extend(<$nested_type as $crate::ConfigSection>::keys()); )*)?
                 keys
             }
 
@@ -117,7 +117,7 @@ macro_rules! section {
                 let Self { $( $field, )* $($( $nested, )*)? } = base;
                 ::core::result::Result::Ok(Self {
                     $( $field: values.get($key, $field)?, )*
-                    $($( $nested: <$nested_type as $crate::Section>::load_over($nested, values)?, )*)?
+                    $($( $nested: <$nested_type as $crate::ConfigSection>::load_over($nested, values)?, )*)?
                 })
             }
 
@@ -128,8 +128,8 @@ macro_rules! section {
             fn texts(&self) -> ::std::vec::Vec<::std::string::String> {
                 #[allow(unused_mut, reason = "pushes only what is nested")]
                 let mut texts: ::std::vec::Vec<::std::string::String> =
-                    ::std::vec![$( $crate::FromText::to_text(&self.$field), )*];
-                $($( texts.extend($crate::Section::texts(&self.$nested)); )*)?
+                    ::std::vec![$( $crate::ConfigValueType::to_text(&self.$field), )*];
+                $($( texts.extend($crate::ConfigSection::texts(&self.$nested)); )*)?
                 texts
             }
         }

@@ -9,7 +9,9 @@ use flamelake_model::{TenantId, TenantLives};
 
 use crate::document::{Document, Node};
 use crate::yaml::Entry;
-use crate::{ConfigError, ConfiguredValues, EnvVariables, KeySpec, Limits, LimitsSource, Section, read_text};
+use crate::{
+    ConfigError, ConfigKeySpec, ConfigSection, ConfiguredValues, EnvVariableSource, Limits, LimitsSource, read_text,
+};
 
 /// The limits of all tenants.
 #[derive(Debug)]
@@ -74,19 +76,19 @@ impl TenantLimits {
     /// Loads the overrides from `overrides_file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server does not
     /// start with it.
     pub fn open(defaults: Limits, overrides_file: Option<PathBuf>) -> Result<Self, ConfigError> {
-        defaults.check_retentions("the configuration")?;
+        defaults.check_hourly_retention_is_not_shorter("the configuration")?;
         let limits = Self {
             defaults: Arc::new(defaults),
             file: overrides_file,
             state: RwLock::default(),
             lives: TenantLives::default(),
         };
-        limits.reload()?;
+        limits.reload_and_report_if_changed()?;
         Ok(limits)
     }
 
     /// Reloads the file, and returns true if its content has changed. On an error, the last valid limits stay in use.
-    pub fn reload(&self) -> Result<bool, ConfigError> {
+    pub fn reload_and_report_if_changed(&self) -> Result<bool, ConfigError> {
         let Some(path) = &self.file else { return Ok(false) };
         let text = read_text(path).map_err(|source| ConfigError::ReadFile { path: path.clone(), source })?;
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
@@ -103,9 +105,13 @@ impl TenantLimits {
     }
 
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
-    pub fn check_api_limit(&self, limit_name: &str, value_text: Option<&str>) -> Result<&'static str, String> {
+    pub fn validate_limit_from_admin_api(
+        &self,
+        limit_name: &str,
+        value_text: Option<&str>,
+    ) -> Result<&'static str, String> {
         let Some(spec) = NO_VALUES.spec_of(limit_name) else {
-            let near = crate::find_most_similar(limit_name, NO_VALUES.specs().iter().map(|spec| spec.field));
+            let near = crate::find_most_similar(limit_name, NO_VALUES.key_specs().iter().map(|spec| spec.field));
             return Err(format!(
                 "{limit_name:?} is not a limit that can be set for a tenant{}",
                 near.map(|near| format!("; did you mean {near}?")).unwrap_or_default()
@@ -122,7 +128,7 @@ impl TenantLimits {
             .transpose()
             .map_err(|error| error.to_string())?;
         let mut periods = limits.iter().flat_map(|it| [it.retention_period, it.hourly_retention_period]);
-        if periods.any(|period| !period.is_zero() && period < crate::RETENTION_PLAUSIBLE_MIN) {
+        if periods.any(|period| !period.is_zero() && period < crate::SHORTEST_PLAUSIBLE_RETENTION_PERIOD) {
             return Err(format!(
                 "the retention period {} would be less than an hour: `m` means minutes, so write months in days, such as 180d",
                 spec.field
@@ -133,7 +139,7 @@ impl TenantLimits {
 
     /// Checks that a tenant's limits from the admin API are consistent with each other, before they are stored. For example,
     /// `hourly_retention_period` must not be shorter than `retention_period`. The error is a message for the user.
-    pub fn check_api_limits_together(
+    pub fn validate_limit_combination_from_admin_api(
         &self,
         tenant: &TenantId,
         values_by_limit_name: &BTreeMap<String, String>,
@@ -143,11 +149,13 @@ impl TenantLimits {
         }
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let below = state.of_file.get(tenant).map_or(&self.defaults, |(limits, _)| limits);
-        with_stored(below, values_by_limit_name).check_retentions("the request").map_err(|error| error.to_string())
+        with_stored(below, values_by_limit_name)
+            .check_hourly_retention_is_not_shorter("the request")
+            .map_err(|error| error.to_string())
     }
 
     /// Replaces the limits that were set for a tenant through the admin API. `values_by_limit_name` maps the names of limits to their values.
-    pub fn set_api_limits(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
+    pub fn set_limits_from_admin_api(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
         let Ok(tenant) = TenantId::parse(tenant) else { return };
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let before = if values_by_limit_name.is_empty() {
@@ -169,7 +177,7 @@ impl TenantLimits {
             (_, Some((_, given))) if given.contains(&name) => "file",
             _ => "default",
         };
-        NO_VALUES.specs().iter().zip(texts).map(|(spec, text)| (spec.field, text, source(spec.field))).collect()
+        NO_VALUES.key_specs().iter().zip(texts).map(|(spec, text)| (spec.field, text, source(spec.field))).collect()
     }
 
     /// The limits of a tenant without overrides.
@@ -258,18 +266,19 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
 
 fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits, ConfigError> {
     let mut values = NO_VALUES.clone();
-    values.add_parsed(value, origin, &EnvVariables::Process)?;
-    let given: Vec<_> = values.specs().iter().filter(|spec| values.is_given(spec.key)).map(|spec| spec.field).collect();
+    values.add_parsed(value, origin, &EnvVariableSource::Process)?;
+    let given: Vec<_> =
+        values.key_specs().iter().filter(|spec| values.is_explicitly_set(spec.key)).map(|spec| spec.field).collect();
     let limits = Limits::load_over(defaults.clone(), &mut values)?;
     // Check that `hourly_retention_period` is not shorter than `retention_period`, but only if this tenant sets the former itself. A tenant
     // may set a `retention_period` that is longer than the default `hourly_retention_period`.
     if given.contains(&HOURLY_RETENTION) {
-        limits.check_retentions(origin)?;
+        limits.check_hourly_retention_is_not_shorter(origin)?;
     }
     Ok((Arc::new(limits), given))
 }
 
 /// Lets a limit be set by its bare field name, such as `retention_period`. A tenant's overrides are written without the `limits.` prefix.
-fn by_field(spec: KeySpec) -> KeySpec {
-    KeySpec { aliases: vec![crate::normalise_key(spec.field)], ..spec }
+fn by_field(spec: ConfigKeySpec) -> ConfigKeySpec {
+    ConfigKeySpec { aliases: vec![crate::normalise_key(spec.field)], ..spec }
 }

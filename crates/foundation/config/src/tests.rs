@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use crate::{
-    ByteSize, ConfiguredValues, EnvVariables, Flags, KeysToShow, Limits, LimitsSource, Secret, Section, TenantLimits,
+    ByteSize, CommandLineFlags, ConfigSection, ConfiguredValues, EnvVariableSource, KeysToShow, Limits, LimitsSource,
+    Secret, TenantLimits,
 };
 
 crate::section! {
@@ -32,10 +33,10 @@ crate::section! {
 
 fn values(yaml: &str, flags: &[&str]) -> Result<ConfiguredValues, String> {
     let mut values = ConfiguredValues::new(Oven::keys());
-    let environment = EnvVariables::Table([("TIME".to_owned(), "3m".to_owned())].into());
+    let environment = EnvVariableSource::Table([("TIME".to_owned(), "3m".to_owned())].into());
     let flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
     values.add_yaml(yaml, "oven.yaml", &environment).map_err(|error| error.to_string())?;
-    let flags = Flags::parse(&flags, &Oven::keys()).map_err(|error| error.to_string())?;
+    let flags = CommandLineFlags::parse(&flags, &Oven::keys()).map_err(|error| error.to_string())?;
     values.add_flags(flags).map_err(|error| error.to_string())?;
     Ok(values)
 }
@@ -46,7 +47,7 @@ fn load(yaml: &str, flags: &[&str]) -> Result<Oven, String> {
 
 #[test]
 fn defaults_are_shown_as_people_write_them() {
-    assert_eq!(<Oven as Section>::keys()[0].default, "1h30m");
+    assert_eq!(<Oven as ConfigSection>::keys()[0].default, "1h30m");
 }
 
 #[test]
@@ -118,7 +119,7 @@ fn maps_are_values_of_their_keys() {
     let text = r#"limits: {distributor_usage_groups: '{"checkout": "{service_name=\"checkout\"}"}'}"#;
     assert_eq!(load(text, &[]).unwrap().limits, load(dotted, &[]).unwrap().limits);
     let given = values(&format!("limits:\n{indented}"), &[]).unwrap();
-    let shown = crate::render_yaml(&oven, &given, KeysToShow::Diff);
+    let shown = crate::render_config_as_yaml(&oven, &given, KeysToShow::Diff);
     assert_eq!(load(&shown, &[]).unwrap(), oven, "{shown}");
 
     let error = load("limits: {distributor_usage_groups: {checkout: 'no selector'}}", &[]).unwrap_err();
@@ -194,7 +195,8 @@ fn secrets_come_from_files_and_are_never_shown() {
     std::fs::remove_file(&folder).unwrap();
     assert_eq!(oven.door_code.expose(), "canary");
     let shown =
-        [format!("{oven:?}"), format!("{values:?}"), crate::render_yaml(&oven, &values, KeysToShow::All)].concat();
+        [format!("{oven:?}"), format!("{values:?}"), crate::render_config_as_yaml(&oven, &values, KeysToShow::All)]
+            .concat();
     assert!(!shown.contains("canary"), "{shown}");
     assert!(shown.contains("********"));
 }
@@ -203,20 +205,20 @@ fn secrets_come_from_files_and_are_never_shown() {
 fn what_is_shown_can_be_given_again() {
     let given = values("oven: {bake_time: '${TIME}', dishes: [a, b], room: 1GiB}", &["--oven.fan-enabled"]).unwrap();
     let oven = Oven::load(&mut given.clone()).unwrap();
-    let diff = crate::render_yaml(&oven, &given, KeysToShow::Diff);
+    let diff = crate::render_config_as_yaml(&oven, &given, KeysToShow::Diff);
     assert_eq!(diff, "oven:\n  bake-time: ${TIME}\n  room: 1GiB\n  fan-enabled: true\n  dishes:\n  - a\n  - b\n");
     assert_eq!(load(&diff, &[]).unwrap(), oven);
-    assert_eq!(load(&crate::render_yaml(&oven, &given, KeysToShow::All), &[]).unwrap(), oven);
-    assert_eq!(load(&crate::render_yaml(&oven, &given, KeysToShow::Defaults), &[]).unwrap(), Oven::default());
+    assert_eq!(load(&crate::render_config_as_yaml(&oven, &given, KeysToShow::All), &[]).unwrap(), oven);
+    assert_eq!(load(&crate::render_config_as_yaml(&oven, &given, KeysToShow::Defaults), &[]).unwrap(), Oven::default());
 }
 
 #[test]
 fn keys_document_themselves() {
-    let help = crate::render_help(&Oven::keys(), 80);
+    let help = crate::render_config_help(&Oven::keys(), 80);
     assert!(help.starts_with(
         "Oven\n  Bakes things.\n  --oven.bake-time duration (default 1h30m)\n        How long to bake. 0 = no limit.\n"
     ), "{help}");
-    let page = crate::render_markdown(&Oven::keys());
+    let page = crate::render_config_reference_markdown(&Oven::keys());
     assert!(page.contains("| `oven.room` | size | `64MiB` | How much fits in. Also `room`. |"), "{page}");
     assert!(page.contains(
         "| `oven.door-code` | secret |  | Opens the door. Or `oven.door-code-file`: a file that holds it. |"
@@ -234,24 +236,24 @@ fn overrides_start_from_the_defaults_and_a_bad_file_keeps_the_last() {
     assert_eq!(*limits_of(&limits, "b"), defaults);
     assert_eq!(*limits_of(&limits, "a"), Limits { max_query_length: Duration::from_secs(172_800), ..defaults.clone() });
     assert_eq!(limits_of(&limits, "7").ingestion_rate_mb, 8.0);
-    assert!(!limits.reload().unwrap(), "nothing changed");
+    assert!(!limits.reload_and_report_if_changed().unwrap(), "nothing changed");
 
     let indented: String = GROUPS.lines().map(|line| format!("    {line}\n")).collect();
     std::fs::write(&file, format!("overrides:\n  a:\n    max_query_length: 2d\n{indented}")).unwrap();
-    assert!(limits.reload().unwrap());
+    assert!(limits.reload_and_report_if_changed().unwrap());
     assert_eq!(limits_of(&limits, "a").distributor_usage_groups.selectors_by_name().len(), 2);
 
     std::fs::write(&file, "overrides: {a: {max_query_lenght: 1d}}").unwrap();
-    let error = limits.reload().unwrap_err().to_string();
+    let error = limits.reload_and_report_if_changed().unwrap_err().to_string();
     assert!(error.contains("did you mean") && error.contains("overrides of a"), "{error}");
     assert_eq!(limits_of(&limits, "a").max_query_length, Duration::from_secs(172_800));
-    assert!(limits.reload().is_err(), "bad until it is good");
+    assert!(limits.reload_and_report_if_changed().is_err(), "bad until it is good");
 
     std::fs::write(&file, "overrides: {}").unwrap();
-    assert!(limits.reload().unwrap());
+    assert!(limits.reload_and_report_if_changed().unwrap());
     assert_eq!(*limits_of(&limits, "a"), defaults);
     std::fs::remove_file(&file).unwrap();
-    assert!(limits.reload().is_err());
+    assert!(limits.reload_and_report_if_changed().is_err());
 }
 
 /// Loads `text` as a runtime configuration file, and returns each tenant's retention in days.
@@ -274,7 +276,10 @@ fn a_second_retention_below_the_first_is_refused() {
     let limits = TenantLimits::open(Limits::default(), None).unwrap();
     let tenant = flamelake_model::TenantId::anonymous();
     let set = |text: &str| {
-        limits.check_api_limits_together(&tenant, &[("hourly_retention_period".into(), text.into())].into())
+        limits.validate_limit_combination_from_admin_api(
+            &tenant,
+            &[("hourly_retention_period".into(), text.into())].into(),
+        )
     };
     assert!(set("13d").is_err() && set("400d").is_ok());
 }

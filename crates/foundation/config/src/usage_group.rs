@@ -1,11 +1,11 @@
 //! Usage groups and sampling as configuration values: YAML in a file, or JSON in a flag.
 
-use flamelake_model::usage_group::{SamplingRules, UsageGroups};
+use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
-use crate::FromText;
+use crate::ConfigValueType;
 use crate::yaml::parse_with_underscores;
 
-impl FromText for UsageGroups {
+impl ConfigValueType for UsageGroups {
     const STRUCTURED: bool = true;
     const KIND: &'static str = "groups";
     const EXPECTED: &'static str = "names and selectors such as {shop: '{service_name=~\"shop.*\"}'}";
@@ -25,7 +25,7 @@ impl FromText for UsageGroups {
     }
 }
 
-impl FromText for SamplingRules {
+impl ConfigValueType for UsageGroupSamplingRules {
     const STRUCTURED: bool = true;
     const KIND: &'static str = "sampling";
     const EXPECTED: &'static str =

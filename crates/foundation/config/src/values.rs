@@ -6,13 +6,14 @@ use std::path::Path;
 use crate::document::{Document, Node};
 use crate::yaml::{self, Entry};
 use crate::{
-    ConfigError, EnvVariables, Flags, FromText, KeySpec, UnknownKey, find_most_similar, normalise_key, read_text,
+    CommandLineFlags, ConfigError, ConfigKeySpec, ConfigValueType, EnvVariableSource, UnknownKey, find_most_similar,
+    normalise_key, read_text,
 };
 
 /// The values that files and flags have set, by key.
 #[derive(Clone, Debug)]
 pub struct ConfiguredValues {
-    specs: Vec<KeySpec>,
+    specs: Vec<ConfigKeySpec>,
     /// Maps every accepted name, normalised, to its key.
     names: BTreeMap<String, &'static str>,
     given: BTreeMap<&'static str, Setting>,
@@ -44,7 +45,7 @@ const FILE_SUFFIX: &str = "-file";
 
 impl ConfiguredValues {
     /// Creates an empty set of values for these keys.
-    pub fn new(specs: Vec<KeySpec>) -> Self {
+    pub fn new(specs: Vec<ConfigKeySpec>) -> Self {
         let mut names = BTreeMap::new();
         for spec in &specs {
             let spellings = spec.aliases.iter().map(|alias| normalise_key(alias)).chain([normalise_key(spec.key)]);
@@ -59,18 +60,18 @@ impl ConfiguredValues {
     }
 
     /// The descriptions of all keys that can be set.
-    pub fn specs(&self) -> &[KeySpec] {
+    pub fn key_specs(&self) -> &[ConfigKeySpec] {
         &self.specs
     }
 
     /// Adds a YAML file, overriding earlier values.
-    pub fn add_file(&mut self, path: &Path, environment: &EnvVariables) -> Result<(), ConfigError> {
+    pub fn add_file(&mut self, path: &Path, environment: &EnvVariableSource) -> Result<(), ConfigError> {
         let text = read_text(path).map_err(|source| ConfigError::ReadFile { path: path.to_owned(), source })?;
         self.add_yaml(&text, &path.display().to_string(), environment)
     }
 
     /// Adds a YAML document, overriding earlier values. `origin` names it in errors.
-    pub fn add_yaml(&mut self, text: &str, origin: &str, environment: &EnvVariables) -> Result<(), ConfigError> {
+    pub fn add_yaml(&mut self, text: &str, origin: &str, environment: &EnvVariableSource) -> Result<(), ConfigError> {
         self.add_parsed(&Document::parse(text, origin)?.root, origin, environment)
     }
 
@@ -79,20 +80,20 @@ impl ConfiguredValues {
         &mut self,
         document: &Node,
         origin: &str,
-        environment: &EnvVariables,
+        environment: &EnvVariableSource,
     ) -> Result<(), ConfigError> {
         let entries = yaml::entries(document, origin, environment, &|path| self.spec_of(path))?;
         self.add(entries, |_| origin.to_owned(), true)
     }
 
     /// Looks up a key by any of its spellings.
-    pub(crate) fn spec_of(&self, path: &str) -> Option<&KeySpec> {
+    pub(crate) fn spec_of(&self, path: &str) -> Option<&ConfigKeySpec> {
         let key = self.names.get(&normalise_key(path))?;
         self.specs.iter().find(|spec| spec.key == *key)
     }
 
     /// Adds flags, overriding earlier values. If a flag is repeated, the last one wins.
-    pub fn add_flags(&mut self, flags: Flags) -> Result<(), ConfigError> {
+    pub fn add_flags(&mut self, flags: CommandLineFlags) -> Result<(), ConfigError> {
         let entries =
             flags.given.into_iter().map(|(path, text)| Entry { path, text, template: None, as_number: None }).collect();
         self.add(entries, |key| format!("flag --{key}"), false)
@@ -138,7 +139,7 @@ impl ConfiguredValues {
     }
 
     /// Parses the value of `key`, or returns `default` if the key is not set.
-    pub fn get<T: FromText>(&self, key: &str, default: T) -> Result<T, ConfigError> {
+    pub fn get<T: ConfigValueType>(&self, key: &str, default: T) -> Result<T, ConfigError> {
         let Some(given) = self.given.get(key) else { return Ok(default) };
         let text = given.read()?;
         T::from_text(&text).ok_or_else(|| ConfigError::BadValue {
@@ -150,19 +151,19 @@ impl ConfiguredValues {
     }
 
     /// Whether a file or flag set the key.
-    pub fn is_given(&self, key: &str) -> bool {
+    pub fn is_explicitly_set(&self, key: &str) -> bool {
         self.given.contains_key(key)
     }
 
     /// Returns the value of `key` as written and as a YAML number, such as `1.10` and `1.1`. Returns `None` unless the value looks like a
     /// number and the two forms differ.
-    pub fn written_and_numeric_forms(&self, key: &str) -> Option<(&str, &str)> {
+    pub fn value_as_written_and_as_yaml_number(&self, key: &str) -> Option<(&str, &str)> {
         let given = self.given.get(key)?;
         Some((&given.text, given.as_number.as_deref()?))
     }
 
     /// Where the key was set, for error messages.
-    pub fn origin(&self, key: &str) -> String {
+    pub fn describe_where_key_was_set(&self, key: &str) -> String {
         self.given.get(key).map_or_else(|| "the defaults".to_owned(), |given| given.origin.clone())
     }
 

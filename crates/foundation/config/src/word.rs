@@ -3,26 +3,26 @@
 use std::fmt;
 use std::ops::Deref;
 
-use crate::FromText;
+use crate::ConfigValueType;
 
 /// One of the keywords that a key allows, such as `s3`. It is accepted in any letter case and stored in lower case.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct KeywordValue(String);
+pub struct CaseInsensitiveKeyword(String);
 
-impl KeywordValue {
+impl CaseInsensitiveKeyword {
     /// The word in lower case.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 }
 
-impl From<&str> for KeywordValue {
+impl From<&str> for CaseInsensitiveKeyword {
     fn from(text: &str) -> Self {
         Self(text.trim().to_ascii_lowercase())
     }
 }
 
-impl Deref for KeywordValue {
+impl Deref for CaseInsensitiveKeyword {
     type Target = str;
 
     fn deref(&self) -> &str {
@@ -30,25 +30,25 @@ impl Deref for KeywordValue {
     }
 }
 
-impl PartialEq<&str> for KeywordValue {
+impl PartialEq<&str> for CaseInsensitiveKeyword {
     fn eq(&self, other: &&str) -> bool {
         self.0 == *other
     }
 }
 
-impl fmt::Debug for KeywordValue {
+impl fmt::Debug for CaseInsensitiveKeyword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.0, f)
     }
 }
 
-impl fmt::Display for KeywordValue {
+impl fmt::Display for CaseInsensitiveKeyword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl FromText for KeywordValue {
+impl ConfigValueType for CaseInsensitiveKeyword {
     const KIND: &'static str = "text";
     const EXPECTED: &'static str = "text";
 

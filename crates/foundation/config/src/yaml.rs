@@ -4,7 +4,7 @@ use serde_yaml_ng::{Mapping, Value};
 
 use crate::document::Node;
 use crate::environment::ExpandError;
-use crate::{ConfigError, EnvVariables, KeySpec};
+use crate::{ConfigError, ConfigKeySpec, EnvVariableSource};
 
 /// One key of a document, with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +24,8 @@ pub(crate) struct Entry {
 pub(crate) fn entries<'a>(
     document: &Node,
     origin: &'a str,
-    environment: &'a EnvVariables,
-    spec_of: &'a dyn Fn(&str) -> Option<&'a KeySpec>,
+    environment: &'a EnvVariableSource,
+    spec_of: &'a dyn Fn(&str) -> Option<&'a ConfigKeySpec>,
 ) -> Result<Vec<Entry>, ConfigError> {
     let mut reader = Reader { origin, environment, spec_of, entries: Vec::new() };
     reader.map("", document)?;
@@ -34,8 +34,8 @@ pub(crate) fn entries<'a>(
 
 struct Reader<'a> {
     origin: &'a str,
-    environment: &'a EnvVariables,
-    spec_of: &'a dyn Fn(&str) -> Option<&'a KeySpec>,
+    environment: &'a EnvVariableSource,
+    spec_of: &'a dyn Fn(&str) -> Option<&'a ConfigKeySpec>,
     entries: Vec<Entry>,
 }
 

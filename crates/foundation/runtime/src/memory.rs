@@ -43,11 +43,11 @@ impl MemoryPressure {
 
     /// Reports pressure when the process uses more than `limit_bytes` bytes.
     pub fn with_limit_bytes(limit_bytes: u64) -> Self {
-        Self::with_probe(limit_bytes, resident_bytes)
+        Self::with_limit_and_usage_probe(limit_bytes, resident_bytes)
     }
 
     /// Like [`with_limit_bytes`](Self::with_limit_bytes), with a custom function that measures the process.
-    pub fn with_probe(
+    pub fn with_limit_and_usage_probe(
         limit_bytes: u64,
         measure_resident_bytes: impl Fn() -> Option<u64> + Send + Sync + 'static,
     ) -> Self {
@@ -69,7 +69,7 @@ impl MemoryPressure {
 
     /// Returns the memory limit if the process uses more than that, and otherwise `None`. `bytes_to_allocate` is the amount that the caller is about to
     /// allocate. Measuring takes a few microseconds, so below the limit it is repeated only after these amounts add up to 1 MiB.
-    pub fn exceeded_limit_bytes(&self, bytes_to_allocate: u64) -> Option<u64> {
+    pub fn limit_bytes_if_exceeded(&self, bytes_to_allocate: u64) -> Option<u64> {
         let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
         let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate)
             >= MEASURE_EVERY_BYTES;
@@ -95,14 +95,14 @@ mod tests {
     fn pressure_is_seen_and_ends() {
         let resident = Arc::new(AtomicU64::new(50));
         let seen = Arc::clone(&resident);
-        let pressure = MemoryPressure::with_probe(100, move || Some(seen.load(Ordering::Relaxed)));
+        let pressure = MemoryPressure::with_limit_and_usage_probe(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
-        assert_eq!(pressure.exceeded_limit_bytes(1), None, "not looked at yet");
-        assert_eq!(pressure.exceeded_limit_bytes(MEASURE_EVERY_BYTES), Some(100));
-        assert_eq!(pressure.exceeded_limit_bytes(1), Some(100));
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), None, "not looked at yet");
+        assert_eq!(pressure.limit_bytes_if_exceeded(MEASURE_EVERY_BYTES), Some(100));
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), Some(100));
         resident.store(99, Ordering::Relaxed);
-        assert_eq!(pressure.exceeded_limit_bytes(1), None, "looked at each time while it is high");
-        assert_eq!(MemoryPressure::unlimited().exceeded_limit_bytes(u64::MAX), None);
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), None, "looked at each time while it is high");
+        assert_eq!(MemoryPressure::unlimited().limit_bytes_if_exceeded(u64::MAX), None);
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub trait Metric: Collector + Clone + 'static {
 
     /// Exports the metric, and returns it.
     fn exported_to(self, registry: &Registry) -> Self {
-        export(registry, Box::new(self.clone()));
+        register_metrics_collector(registry, Box::new(self.clone()));
         self
     }
 }
@@ -76,7 +76,7 @@ create!(Histogram => |options, _| Self::with_opts(options));
 create!(HistogramVec => |options, labels| Self::new(options, labels));
 
 /// Exports the metrics of a collector.
-pub fn export(registry: &Registry, collector: Box<dyn Collector>) {
+pub fn register_metrics_collector(registry: &Registry, collector: Box<dyn Collector>) {
     let metric = collector.desc().first().map(|desc| desc.fq_name.clone());
     if let Err(error) = registry.register(collector) {
         tracing::warn!(metric, %error, "cannot export a metric, so it is missing from /metrics");
@@ -89,7 +89,7 @@ pub fn exponential_buckets(first: f64, factor: f64, count: usize) -> Vec<f64> {
 }
 
 /// Initialises the counter to 0 for each of these values of its only label, so that Prometheus sees the first event as an increase.
-pub fn start_at_zero(counters: &IntCounterVec, label_values: &[&str]) {
+pub fn init_counters_to_zero(counters: &IntCounterVec, label_values: &[&str]) {
     label_values.iter().for_each(|value| drop(counters.with_label_values(&[value])));
 }
 

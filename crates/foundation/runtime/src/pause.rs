@@ -4,7 +4,7 @@ use std::task::Poll;
 
 /// How many cheap loop iterations a computation runs before it yields to other tasks. An example of an iteration is adding one sample to a
 /// sum. This many iterations take about half a millisecond.
-pub const STEPS_BETWEEN_PAUSES: usize = 128 * 1024;
+pub const LOOP_ITERATIONS_BETWEEN_YIELDS: usize = 128 * 1024;
 
 /// Yields to other tasks once. This is also where a cancelled query stops.
 pub async fn yield_to_other_tasks() {

@@ -32,7 +32,7 @@ const ATTEMPTS_MAX: u32 = 3;
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
-static PROCESS_BUDGET: OnceLock<Arc<QueryBudget>> = OnceLock::new();
+static PROCESS_BUDGET: OnceLock<Arc<QueryMemoryBudget>> = OnceLock::new();
 
 tokio::task_local! {
     static CURRENT: QueryMemoryAccount;
@@ -51,7 +51,7 @@ pub struct QueryTooLarge {
 
 /// The memory budget that all queries of a process share.
 #[derive(Debug)]
-pub struct QueryBudget {
+pub struct QueryMemoryBudget {
     bytes_max: u64,
     /// Measures the actual memory use of the process. It is checked too, because the reservations of queries are estimates and other
     /// components also need memory.
@@ -85,7 +85,7 @@ struct Attempt {
 
 /// The account to which a query's memory is charged. Clones refer to the same query.
 #[derive(Clone, Debug, Default)]
-pub struct QueryMemoryAccount(Option<(Arc<QueryBudget>, Arc<Attempt>)>);
+pub struct QueryMemoryAccount(Option<(Arc<QueryMemoryBudget>, Arc<Attempt>)>);
 
 /// A memory reservation that counts against a query's budget until it is dropped.
 #[derive(Debug)]
@@ -97,12 +97,12 @@ pub struct MemoryReservation {
 /// Runs a query within the budget of the process, if one is installed. `start_query` is called again if the query was cancelled to free memory.
 pub async fn run_within_memory_budget<F: Future>(start_query: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
     match PROCESS_BUDGET.get() {
-        Some(budget) => budget.run(start_query).await,
+        Some(budget) => budget.run_query(start_query).await,
         None => Ok(start_query().await),
     }
 }
 
-impl QueryBudget {
+impl QueryMemoryBudget {
     /// Creates a memory budget of `bytes_max` for all queries together. `pressure` adds a second check: a large query is denied memory if
     /// the whole process would then exceed its memory limit.
     pub fn new(bytes_max: u64, pressure: MemoryPressure, clock: SharedClock) -> Arc<Self> {
@@ -119,7 +119,7 @@ impl QueryBudget {
     }
 
     /// Makes this the budget that [`run_within_memory_budget`] uses. Call it once, at startup.
-    pub fn install(self: &Arc<Self>) {
+    pub fn install_for_whole_process(self: &Arc<Self>) {
         PROCESS_BUDGET.get_or_init(|| Arc::clone(self));
     }
 
@@ -129,13 +129,16 @@ impl QueryBudget {
     }
 
     /// The number of query restarts, and the number of queries that failed for lack of memory.
-    pub fn restarts_and_refusals(&self) -> (u64, u64) {
+    pub fn restarted_and_refused_query_counts(&self) -> (u64, u64) {
         (self.restarts.load(Ordering::Relaxed), self.refusals.load(Ordering::Relaxed))
     }
 
     /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier
     /// calls an ingester in the same process.
-    pub async fn run<F: Future>(self: &Arc<Self>, start_query: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
+    pub async fn run_query<F: Future>(
+        self: &Arc<Self>,
+        start_query: impl Fn() -> F,
+    ) -> Result<F::Output, QueryTooLarge> {
         if QueryMemoryAccount::current().0.is_some() {
             return Ok(start_query().await);
         }
@@ -164,7 +167,7 @@ impl QueryBudget {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
         let memory = QueryMemoryAccount(Some((Arc::clone(self), Arc::clone(&attempt))));
-        let output = attempt.dropped.run_until_cancelled(memory.scope(async { work().await })).await;
+        let output = attempt.dropped.run_until_cancelled(memory.charge_future_to_account(async { work().await })).await;
         attempt.is_done.store(output.is_some(), Ordering::Relaxed);
         output
     }
@@ -242,13 +245,13 @@ impl QueryBudget {
 
 impl QueryMemoryAccount {
     /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
-    /// do not inherit it; pass it on with [`scope`](Self::scope).
+    /// do not inherit it; pass it on with [`charge_future_to_account`](Self::charge_future_to_account).
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
     /// Runs `future` with this account as the [`current`](Self::current) one.
-    pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn charge_future_to_account<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
@@ -264,17 +267,17 @@ impl MemoryReservation {
         Self { memory: QueryMemoryAccount::current(), bytes: 0 }
     }
 
-    /// Reserves `bytes` of memory for the current query. Like [`set`](Self::set), it waits or cancels the query if they do not fit into the
+    /// Reserves `bytes` of memory for the current query. Like [`resize_to_bytes`](Self::resize_to_bytes), it waits or cancels the query if they do not fit into the
     /// budget.
     pub async fn reserve(bytes: usize) -> Self {
         let mut charge = Self::empty();
-        charge.set(bytes).await;
+        charge.resize_to_bytes(bytes).await;
         charge
     }
 
     /// Changes the size of this memory reservation. If the new size does not fit into the budget, this waits for memory, or the query is
     /// cancelled by dropping its future.
-    pub async fn set(&mut self, bytes: usize) {
+    pub async fn resize_to_bytes(&mut self, bytes: usize) {
         let Some((budget, attempt)) = &self.memory.0 else { return };
         let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;
         if bytes > self.bytes {
@@ -286,8 +289,8 @@ impl MemoryReservation {
     }
 
     /// Enlarges this reservation by `bytes` without waiting, and returns whether they fit into the budget. This is for threads that cannot
-    /// await. If it returns false, the query should wait for the memory with [`set`](Self::set).
-    pub fn try_add(&mut self, bytes: usize) -> bool {
+    /// await. If it returns false, the query should wait for the memory with [`resize_to_bytes`](Self::resize_to_bytes).
+    pub fn try_reserve_more_bytes(&mut self, bytes: usize) -> bool {
         let Some((budget, attempt)) = &self.memory.0 else { return true };
         let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;
         let fits = bytes == 0 || budget.try_take(attempt, bytes, true);

@@ -12,12 +12,12 @@ pub struct Readiness {
 
 impl Readiness {
     /// Adds a condition or updates whether it holds.
-    pub fn set(&self, condition: &'static str, holds: bool) {
+    pub fn set_condition(&self, condition: &'static str, holds: bool) {
         self.conditions.write().insert(condition, holds);
     }
 
     /// Returns `Ok` if all conditions hold, and otherwise the names of those that do not.
-    pub fn check(&self) -> Result<(), Vec<&'static str>> {
+    pub fn check_all_conditions(&self) -> Result<(), Vec<&'static str>> {
         let conditions = self.conditions.read();
         let missing: Vec<_> = conditions.iter().filter(|(_, holds)| !**holds).map(|(name, _)| *name).collect();
         if missing.is_empty() { Ok(()) } else { Err(missing) }
@@ -31,9 +31,9 @@ mod tests {
     #[test]
     fn every_condition_must_hold() {
         let readiness = Readiness::default();
-        readiness.set("replay", false);
-        assert_eq!(readiness.check(), Err(vec!["replay"]));
-        readiness.set("replay", true);
-        assert_eq!(readiness.check(), Ok(()));
+        readiness.set_condition("replay", false);
+        assert_eq!(readiness.check_all_conditions(), Err(vec!["replay"]));
+        readiness.set_condition("replay", true);
+        assert_eq!(readiness.check_all_conditions(), Ok(()));
     }
 }

@@ -6,7 +6,7 @@ use tokio::signal::unix::{SignalKind, signal};
 ///
 /// # Errors
 /// Fails if the signal handlers cannot be installed.
-pub async fn stop_signal() -> std::io::Result<&'static str> {
+pub async fn wait_for_sigterm_or_sigint() -> std::io::Result<&'static str> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     Ok(tokio::select! {

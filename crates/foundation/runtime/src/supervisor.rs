@@ -96,7 +96,7 @@ impl Supervisor {
 
     /// Registers the future `stop` to run at shutdown, to stop something that is already running. It must finish within the timeout
     /// `stop_timeout`.
-    pub fn on_stop(
+    pub fn add_shutdown_hook(
         &mut self,
         name: &'static str,
         stop_timeout: Duration,

@@ -1,5 +1,5 @@
 //! Background tasks that a component runs for its whole lifetime. If a task ends before it is cancelled, the component has failed, and
-//! [`BackgroundTasks::failed`] reports the failure to the supervisor.
+//! [`BackgroundTasks::wait_for_first_failure`] reports the failure to the supervisor.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -42,12 +42,12 @@ impl BackgroundTasks {
     }
 
     /// Records the failure of something that the tasks depend on.
-    pub fn fail(&self, error: SupervisorError) {
+    pub fn report_failure(&self, error: SupervisorError) {
         record_failure(&self.failed, error);
     }
 
     /// Waits for the first failure. Never completes if nothing fails.
-    pub async fn failed(&self) -> SupervisorError {
+    pub async fn wait_for_first_failure(&self) -> SupervisorError {
         let mut failed = self.failed.subscribe();
         match failed.wait_for(Option::is_some).await.ok().and_then(|error| error.clone()) {
             Some(error) => error,
@@ -105,13 +105,13 @@ mod tests {
         let stopped = stop.clone();
         tasks.spawn("steady", &stop, async move { stopped.cancelled().await });
         tasks.spawn("rash", &stop, async { panic!("lost {}", 7) });
-        assert_eq!(tasks.failed().await.to_string(), "rash panicked: lost 7");
-        tasks.fail(SupervisorError::Ended { part: "late" });
-        assert_eq!(tasks.failed().await.to_string(), "rash panicked: lost 7");
+        assert_eq!(tasks.wait_for_first_failure().await.to_string(), "rash panicked: lost 7");
+        tasks.report_failure(SupervisorError::Ended { part: "late" });
+        assert_eq!(tasks.wait_for_first_failure().await.to_string(), "rash panicked: lost 7");
         stop.cancel();
         tasks.join().await;
         let tasks = BackgroundTasks::default();
         tasks.spawn("short", &CancellationToken::new(), async {});
-        assert_eq!(tasks.failed().await.to_string(), "short stopped unexpectedly");
+        assert_eq!(tasks.wait_for_first_failure().await.to_string(), "short stopped unexpectedly");
     }
 }

@@ -1,6 +1,6 @@
 //! The configuration keys for server logs and traces.
 
-use flamelake_config::KeywordValue;
+use flamelake_config::CaseInsensitiveKeyword;
 
 flamelake_config::section! {
     /// Telemetry: logs and traces of the server itself.
@@ -9,7 +9,7 @@ flamelake_config::section! {
         /// `info,flamelake_journal=debug`.
         "log.level" => pub log_level: String = "info".to_owned(),
         /// Format of the server logs on standard error, with one line per message: `logfmt` (`key=value`; `text` is the same) or `json`.
-        "log.format" => pub log_format: KeywordValue = "logfmt".into(),
+        "log.format" => pub log_format: CaseInsensitiveKeyword = "logfmt".into(),
         /// Collector that receives the server's own traces with OTLP over gRPC, for example `http://collector:4317`. With `https://`, the
         /// CA certificates of the machine are used. Empty: no traces.
         "tracing.otlp-endpoint" => pub otlp_endpoint: String = String::new(),

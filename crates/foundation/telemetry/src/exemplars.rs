@@ -29,7 +29,7 @@ struct Exemplar {
 
 impl Exemplars {
     /// Records an observation of the histogram `histogram_name`. `labels` must be sorted by name, and `bucket_bounds` are the upper bounds of its buckets.
-    pub fn record(
+    pub fn record_exemplar(
         &self,
         histogram_name: &str,
         labels: &[(&str, &str)],
@@ -117,10 +117,17 @@ mod tests {
         for (value, trace) in [(0.7, "aa"), (0.8, "bb"), (5.0, "cc")] {
             wait.with_label_values(&["GET", "/x/{*rest}"]).observe(value);
             let ids = TraceIds { trace: trace.to_owned(), span: "01".to_owned() };
-            exemplars.record("wait_seconds", &[("method", "GET"), ("route", "/x/{*rest}")], &bounds, value, ids, 7.25);
+            exemplars.record_exemplar(
+                "wait_seconds",
+                &[("method", "GET"), ("route", "/x/{*rest}")],
+                &bounds,
+                value,
+                ids,
+                7.25,
+            );
         }
         served.inc();
-        let text = exemplars.convert_to_open_metrics(&crate::encode(&registry).unwrap());
+        let text = exemplars.convert_to_open_metrics(&crate::encode_metrics_as_text(&registry).unwrap());
         assert_eq!(
             text,
             r#"# HELP odd Odd.

@@ -13,7 +13,9 @@ mod process;
 pub use build_info::BuildInfo;
 pub use config::TelemetryConfig;
 pub use exemplars::{Exemplars, OPEN_METRICS_CONTENT_TYPE};
-pub use logs::{TelemetryError, TelemetryGuard, check_config, init};
-pub use metrics::{encode, encode_with_hidden_tenants, new_registry};
-pub use spans::{EXPORTED_SPAN_TARGET, TraceIds, continue_trace, exported_trace_ids, inject_trace_headers};
-pub use tenants::OTHER_TENANTS;
+pub use logs::{TelemetryError, TelemetryGuard, check_config, init_logs_and_traces};
+pub use metrics::{encode_metrics_as_text, encode_metrics_hiding_tenants, new_registry};
+pub use spans::{
+    EXPORTED_SPAN_TARGET, TraceIds, continue_trace_from_headers, exported_trace_ids, inject_trace_headers,
+};
+pub use tenants::OTHER_TENANTS_LABEL_VALUE;

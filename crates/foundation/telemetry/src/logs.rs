@@ -74,7 +74,7 @@ impl Drop for TelemetryGuard {
 
 /// Sets up logs and traces for the whole process. Call it once. `resource_attributes` holds the OpenTelemetry resource attributes for all traces.
 /// Requires a tokio runtime if tracing is enabled.
-pub fn init(
+pub fn init_logs_and_traces(
     config: &TelemetryConfig,
     resource_attributes: &[(&'static str, &str)],
 ) -> Result<TelemetryGuard, TelemetryError> {
@@ -99,7 +99,7 @@ pub fn init(
     Ok(TelemetryGuard(provider))
 }
 
-/// Validates the configuration as [`init`] would. Requires a runtime if tracing is enabled, but sends no traces.
+/// Validates the configuration as [`init_logs_and_traces`] would. Requires a runtime if tracing is enabled, but sends no traces.
 pub fn check_config(config: &TelemetryConfig) -> Result<(), TelemetryError> {
     filter(config)?;
     is_json(config)?;
@@ -186,7 +186,9 @@ mod tests {
         let error = |level: &str, format: &str| {
             let log_level = level.to_owned();
             let log_format = format.into();
-            init(&TelemetryConfig { log_level, log_format, ..TelemetryConfig::default() }, &[]).unwrap_err().to_string()
+            init_logs_and_traces(&TelemetryConfig { log_level, log_format, ..TelemetryConfig::default() }, &[])
+                .unwrap_err()
+                .to_string()
         };
         assert!(error("loud=very=much", "logfmt").starts_with("log.level \"loud=very=much\" is neither a level"));
         assert_eq!(error("info", "xml"), "log.format \"xml\" is unknown: use logfmt or json");

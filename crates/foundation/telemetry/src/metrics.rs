@@ -1,6 +1,6 @@
 //! The registry for the metrics of all roles, and its text encoding.
 
-use flamelake_runtime::metrics::{Metric as _, export};
+use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
 use prometheus::{Encoder, IntGaugeVec, Registry, TextEncoder};
 
 use crate::process::ProcessCollector;
@@ -12,19 +12,19 @@ pub fn new_registry() -> Registry {
     let build = BuildInfo::current();
     let info = IntGaugeVec::named("flamelake_build_info", "1, with the build as labels.", &["version", "revision"]);
     info.with_label_values(&[build.version, build.revision]).set(1);
-    export(&registry, Box::new(info));
-    export(&registry, Box::new(ProcessCollector::new()));
+    register_metrics_collector(&registry, Box::new(info));
+    register_metrics_collector(&registry, Box::new(ProcessCollector::new()));
     registry
 }
 
 /// Encodes all metrics in the Prometheus text format.
-pub fn encode(registry: &Registry) -> Result<String, prometheus::Error> {
-    encode_with_hidden_tenants(registry, &|_| true)
+pub fn encode_metrics_as_text(registry: &Registry) -> Result<String, prometheus::Error> {
+    encode_metrics_hiding_tenants(registry, &|_| true)
 }
 
-/// Like [`encode`], for a caller that may see only the tenants for which `is_tenant_shown` is true. The counters of all other tenants are summed
+/// Like [`encode_metrics_as_text`], for a caller that may see only the tenants for which `is_tenant_shown` is true. The counters of all other tenants are summed
 /// under one label value.
-pub fn encode_with_hidden_tenants(
+pub fn encode_metrics_hiding_tenants(
     registry: &Registry,
     is_tenant_shown: &dyn Fn(&str) -> bool,
 ) -> Result<String, prometheus::Error> {
@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn the_process_is_measured() {
-        let text = encode(&new_registry()).unwrap();
+        let text = encode_metrics_as_text(&new_registry()).unwrap();
         for name in
             ["process_resident_memory_bytes", "process_cpu_seconds_total", "process_open_fds", "flamelake_build_info{"]
         {

@@ -26,7 +26,7 @@ pub struct TraceIds {
 }
 
 /// Makes a new span the child of the span in the request's trace headers, if they name a valid one.
-pub fn continue_trace<'a>(span: &Span, get_header: impl Fn(&str) -> Option<&'a str>) {
+pub fn continue_trace_from_headers<'a>(span: &Span, get_header: impl Fn(&str) -> Option<&'a str>) {
     if span.is_disabled() {
         return;
     }
@@ -115,7 +115,7 @@ mod tests {
     fn a_trace_goes_on_over_headers() {
         with_tracer(|| {
             let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
-            continue_trace(&span, |name| (name == "traceparent").then_some(PARENT));
+            continue_trace_from_headers(&span, |name| (name == "traceparent").then_some(PARENT));
             let ids = exported_trace_ids(&span).unwrap();
             assert_eq!(ids.trace, "0af7651916cd43dd8448eb211c80319c");
             assert_ne!(ids.span, "b7ad6b7169203331");
@@ -128,10 +128,10 @@ mod tests {
     fn nonsense_begins_a_trace_of_its_own_and_an_unsampled_one_is_no_exemplar() {
         with_tracer(|| {
             let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
-            continue_trace(&span, |_| Some("nonsense"));
+            continue_trace_from_headers(&span, |_| Some("nonsense"));
             assert_eq!(exported_trace_ids(&span).unwrap().trace.len(), 32);
             let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
-            continue_trace(&span, |name| {
+            continue_trace_from_headers(&span, |name| {
                 (name == "traceparent").then_some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00")
             });
             assert_eq!(exported_trace_ids(&span), None);
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn without_traces_there_is_nothing() {
         let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
-        continue_trace(&span, |_| Some(PARENT));
+        continue_trace_from_headers(&span, |_| Some(PARENT));
         assert_eq!((exported_trace_ids(&span), span.in_scope(sent)), (None, HashMap::new()));
     }
 }

@@ -9,9 +9,9 @@ const TENANT: &str = "tenant";
 /// tenants often name their groups after their services.
 const USAGE_GROUP: &str = "usage_group";
 /// The label value for all tenants that are not listed by name.
-pub const OTHER_TENANTS: &str = "other";
+pub const OTHER_TENANTS_LABEL_VALUE: &str = "other";
 
-/// Sums the counters and histograms of hidden tenants under the tenant [`OTHER_TENANTS`], and drops their gauges.
+/// Sums the counters and histograms of hidden tenants under the tenant [`OTHER_TENANTS_LABEL_VALUE`], and drops their gauges.
 pub(crate) fn hide(families: &mut Vec<MetricFamily>, is_shown: &dyn Fn(&str) -> bool) {
     for family in families.iter_mut() {
         let kind = family.get_field_type();
@@ -48,7 +48,7 @@ fn tenant_of(metric: &Metric) -> Option<&str> {
 
 fn anonymise(mut label: LabelPair) -> LabelPair {
     if [TENANT, USAGE_GROUP].contains(&label.name()) {
-        label.set_value(OTHER_TENANTS.to_owned());
+        label.set_value(OTHER_TENANTS_LABEL_VALUE.to_owned());
     }
     label
 }
@@ -72,7 +72,7 @@ fn add_histograms(a: &Histogram, b: &Histogram) -> Histogram {
 mod tests {
     use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
-    use crate::{encode, encode_with_hidden_tenants};
+    use crate::{encode_metrics_as_text, encode_metrics_hiding_tenants};
 
     #[test]
     fn the_usage_groups_of_hidden_tenants_are_hidden() {
@@ -82,7 +82,7 @@ mod tests {
             bytes.with_label_values(&[tenant, group]).inc();
         }
         registry.register(Box::new(bytes)).unwrap();
-        let shown = encode_with_hidden_tenants(&registry, &|tenant| tenant == "a").unwrap();
+        let shown = encode_metrics_hiding_tenants(&registry, &|tenant| tenant == "a").unwrap();
         let lines: Vec<&str> = shown.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(
             lines,
@@ -122,9 +122,12 @@ took_bucket{tenant="other",le="+Inf"} 2
 took_sum{tenant="other"} 6
 took_count{tenant="other"} 2
 up{role="all"} 1"#;
-        assert_eq!(lines(encode_with_hidden_tenants(&registry, &|tenant| tenant == "a").unwrap()), expected);
-        assert_eq!(encode_with_hidden_tenants(&registry, &|_| true).unwrap(), encode(&registry).unwrap());
-        let nobody = encode_with_hidden_tenants(&registry, &|_| false).unwrap();
+        assert_eq!(lines(encode_metrics_hiding_tenants(&registry, &|tenant| tenant == "a").unwrap()), expected);
+        assert_eq!(
+            encode_metrics_hiding_tenants(&registry, &|_| true).unwrap(),
+            encode_metrics_as_text(&registry).unwrap()
+        );
+        let nobody = encode_metrics_hiding_tenants(&registry, &|_| false).unwrap();
         assert!(
             !nobody.contains("limit") && nobody.contains(r#"pushed_total{reason="late",tenant="other"} 7"#),
             "{nobody}"

@@ -12,14 +12,14 @@ mod query;
 
 use flamelake_model::{Labels, ProfileType, StatusError};
 
-pub use answer::{AnswerAssembler, answer_chunks};
+pub use answer::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 pub use query::parse_tenant_id;
 
 use crate::types::v1;
 
 impl From<&Labels> for v1::Labels {
     fn from(labels: &Labels) -> Self {
-        Self { labels: label_pairs(labels) }
+        Self { labels: labels_to_protobuf_pairs(labels) }
     }
 }
 
@@ -30,7 +30,7 @@ impl From<&v1::Labels> for Labels {
 }
 
 /// Converts a label set to protobuf pairs, sorted by name.
-pub fn label_pairs(labels: &Labels) -> Vec<v1::LabelPair> {
+pub fn labels_to_protobuf_pairs(labels: &Labels) -> Vec<v1::LabelPair> {
     labels.iter().map(|label| v1::LabelPair { name: label.name.to_string(), value: label.value.to_string() }).collect()
 }
 

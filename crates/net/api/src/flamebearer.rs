@@ -21,8 +21,8 @@ pub struct FlamebearerDocument {
     version: u32,
     flamebearer: Flamebearer,
     metadata: Metadata,
-    timeline: Option<Timeline>,
-    groups: Option<BTreeMap<String, Timeline>>,
+    timeline: Option<FlamebearerTimeline>,
+    groups: Option<BTreeMap<String, FlamebearerTimeline>>,
     /// An unused field of the flamebearer format, which is always `null`.
     heatmap: Option<()>,
     #[serde(skip_serializing_if = "is_zero")]
@@ -34,7 +34,7 @@ pub struct FlamebearerDocument {
 /// The bar chart above a flame graph.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Timeline {
+pub struct FlamebearerTimeline {
     /// Start of the first bar in Unix seconds.
     pub start_time: i64,
     /// Height of each bar.
@@ -69,8 +69,8 @@ impl FlamebearerDocument {
     pub fn from_flame_graph(
         graph: v1::FlameGraph,
         profile_type: &ProfileType,
-        timeline: Timeline,
-        groups: Option<BTreeMap<String, Timeline>>,
+        timeline: FlamebearerTimeline,
+        groups: Option<BTreeMap<String, FlamebearerTimeline>>,
     ) -> Self {
         let v1::FlameGraph { names, levels, total, max_self } = graph;
         Self {

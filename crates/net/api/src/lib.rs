@@ -17,14 +17,16 @@ pub mod roles;
 mod stacktraces_answer;
 mod profile_json;
 
-pub use convert::{AnswerAssembler, answer_chunks, label_pairs, labels_from_pairs, parse_tenant_id};
+pub use convert::{
+    QueryAnswerChunkAssembler, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs, parse_tenant_id,
+};
 pub use generated::{
     adhocprofiles, capabilities, debuginfo, flamelake, google, push, querier, settings, status, types, vcs, version,
 };
 pub use go_pgo::go_pgo_rejection_reason;
 pub use method::{METHODS, RpcMethod};
 pub use profile_json::profile_to_json;
-pub use stacktraces_answer::FastStacktracesResponse;
+pub use stacktraces_answer::FastEncodingStacktracesResponse;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

@@ -11,15 +11,17 @@ mod source_maps;
 pub mod inquiry;
 pub mod meter;
 
-pub use self::derived::{BlockUnderRemoval, DerivedDataStore};
+pub use self::derived::{BlockAboutToLoseProfiles, DerivedDataStore};
 pub use self::ingester::{
-    AppendFrame, AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
-    IngesterSet, IngestersForDeletes, IngestersForPushes, IngestersForQueries, LogWatermark, SingleIngester,
+    AppendFrame, AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterMembershipSnapshot,
+    IngesterQuery, IngesterQueryApi, IngestersForDeletes, IngestersForPushes, IngestersForQueries,
+    LastLogPositionInBlocks, StandaloneIngester,
 };
 pub use self::member::ClusterMemberHandle;
-pub use self::own_code::OwnCodeCorrections;
+pub use self::own_code::OwnCodeRuleStore;
 pub use self::queries::{
-    EmptyRangeQuery, GroupTotal, ProfileQueryRunner, QueryPriority, StacktraceMerger, WindowQuery, WindowTotalsReader,
+    IsTimeRangeEmptyQuery, LabelGroupTotal, ProfileQueryRunner, QueryPriority, StacktraceMerger, TimeWindowTotalsQuery,
+    TimeWindowTotalsReader,
 };
 pub use self::source_maps::{SourceMapLookup, SourceMaps};
-pub use self::store_gateway::{StoreGatewayApi, StoreGatewayQuery, StoreGateways};
+pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};

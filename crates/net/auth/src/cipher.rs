@@ -25,7 +25,7 @@ impl CookieCipher {
     pub const SECRET_CHARS_MIN: usize = 32;
 
     /// Derives a key from `secret`. Each pair of `salt` and `info` gives an independent key. Returns `None` if the cryptography library fails.
-    pub fn derive(secret: &Secret, salt: &[u8], info: &[u8]) -> Option<Self> {
+    pub fn derive_from_secret(secret: &Secret, salt: &[u8], info: &[u8]) -> Option<Self> {
         let mut key = [0; 32];
         let pseudorandom = Salt::new(HKDF_SHA256, salt).extract(secret.expose().as_bytes());
         pseudorandom.expand(&[info], &AES_256_GCM).ok()?.fill(&mut key).ok()?;
@@ -34,7 +34,7 @@ impl CookieCipher {
 
     /// Encrypts `value` as text for a cookie. `purpose` names what the text is for. It is not stored in the text, but decryption succeeds
     /// only with the same `purpose`. Returns `None` if serialisation or encryption fails.
-    pub fn seal<T: Serialize>(&self, purpose: &[u8], value: &T) -> Option<String> {
+    pub fn encrypt<T: Serialize>(&self, purpose: &[u8], value: &T) -> Option<String> {
         let mut bytes = serde_json::to_vec(value).ok()?;
         let nonce = self.key.seal_in_place_append_tag(Aad::from(purpose), &mut bytes).ok()?;
         let nonce: &[u8; NONCE_LEN] = nonce.as_ref();
@@ -43,7 +43,7 @@ impl CookieCipher {
 
     /// Decrypts the text of a cookie. Returns `None` if it is malformed, was modified, or was encrypted with another key or another
     /// `purpose`.
-    pub fn open<T: DeserializeOwned>(&self, purpose: &[u8], text: &str) -> Option<T> {
+    pub fn decrypt<T: DeserializeOwned>(&self, purpose: &[u8], text: &str) -> Option<T> {
         let sealed = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (&VERSION, sealed) = sealed.split_first()? else { return None };
         let (nonce, sealed) = sealed.split_at_checked(NONCE_LEN)?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use flamelake_config::Secret;
-use flamelake_outgoing::Certificates;
+use flamelake_outgoing::HttpClientCertificates;
 
 flamelake_config::section! {
     /// Single sign-on: users sign in to the web UI and the command line through an OpenID Connect provider (`docs/sign-on.md`).
@@ -37,7 +37,7 @@ flamelake_config::section! {
 
 impl SignOnConfig {
     /// Checks that the keys are consistent, without contacting the provider. `has_tokens_file` says whether `auth.tokens-file` is set.
-    pub fn check(&self, has_tokens_file: bool) -> anyhow::Result<()> {
+    pub fn validate(&self, has_tokens_file: bool) -> anyhow::Result<()> {
         if self.issuer_url.is_empty() {
             return Ok(());
         }
@@ -55,11 +55,11 @@ impl SignOnConfig {
     }
 
     /// Reads the file of `auth.oidc.tls-ca-path`, if the key is set.
-    pub(crate) fn read_ca_certificates(&self) -> anyhow::Result<Certificates> {
+    pub(crate) fn read_ca_certificates(&self) -> anyhow::Result<HttpClientCertificates> {
         let path = &self.tls_ca_path;
         let pem = (!path.is_empty()).then(|| std::fs::read(path)).transpose();
         let pem = pem.with_context(|| format!("cannot read auth.oidc.tls-ca-path {path}"))?;
-        Certificates::from_pem(pem.as_deref(), None)
+        HttpClientCertificates::from_pem(pem.as_deref(), None)
             .with_context(|| format!("auth.oidc.tls-ca-path {path} does not contain a certificate in PEM format"))
     }
 }

@@ -12,14 +12,14 @@ use crate::{Right, TokenGrant};
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Returns the words of a tenant header that are long enough to be a token that the client put there by mistake.
-pub fn list_possible_secrets(header: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn list_possible_tokens_in_tenant_header(header: &[u8]) -> impl Iterator<Item = &[u8]> {
     let words = header.split(|byte| b"|: ".contains(byte));
     words.filter(|word| word.len() >= SECRET_BYTES_MIN)
 }
 
 /// The record of one request that carried a token or was refused. The admin API shows these records.
 #[derive(Debug)]
-pub struct RequestRecord<'a> {
+pub struct TokenUseOrRefusalRecord<'a> {
     /// The name of the request's token. Empty if the name is unknown.
     pub token: &'a str,
     /// The hexadecimal SHA-256 of the request's token, or empty without a token. Unlike the name, the hash is unique.
@@ -40,13 +40,13 @@ pub struct StoredToken {
     /// The token's tenants and rights, or the error to return if the token is no longer valid.
     pub grant: Result<TokenGrant, StatusError>,
     /// The kind of caller that stored the token.
-    pub author: TokenAuthor,
+    pub author: TokenCreatorKind,
 }
 
 /// The kind of caller that stored a token through the admin API. A caller submits only a hash, which could be the hash of another tenant's
 /// name or token. To prevent abuse of that, only the tokens that an operator stored may affect the requests of other tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TokenAuthor {
+pub enum TokenCreatorKind {
     /// A caller with the right `admin` for all tenants.
     Operator,
     /// A caller with the right `admin` for some tenants.
@@ -57,7 +57,7 @@ pub enum TokenAuthor {
 
 /// Provides the data from the admin API that is needed to admit a request: the stored tokens, and whether tenants are suspended or removed.
 /// All methods answer from memory.
-pub trait AccessDirectory: Debug + Send + Sync {
+pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     /// Returns the token with this hexadecimal SHA-256.
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
@@ -66,19 +66,19 @@ pub trait AccessDirectory: Debug + Send + Sync {
     /// same name. Returns `None` if the erasure of a removed tenant has started and the tenant has not been created again.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.
-    fn record_request(&self, record: RequestRecord<'_>);
+    fn record_request(&self, record: TokenUseOrRefusalRecord<'_>);
 }
 
 /// Detects that a tenant was removed while a request was running. A new tenant may be created under the same name, and a slow request must
 /// not reach that tenant's data. So this records the generation number that each tenant name had when the request was admitted.
 #[derive(Debug, Default)]
-pub struct TenantRemovalCheck {
-    gate: Option<Arc<dyn AccessDirectory>>,
+pub struct TenantRemovalDetector {
+    gate: Option<Arc<dyn TenantAndTokenDirectory>>,
     lives: Vec<(TenantId, Option<u64>)>,
 }
 
-impl TenantRemovalCheck {
-    pub(crate) fn new(gate: &Arc<dyn AccessDirectory>, tenants: Vec<TenantId>) -> Self {
+impl TenantRemovalDetector {
+    pub(crate) fn new(gate: &Arc<dyn TenantAndTokenDirectory>, tenants: Vec<TenantId>) -> Self {
         let with_life = |tenant: TenantId| {
             let life = gate.find_life(&tenant);
             (tenant, life)
@@ -87,7 +87,7 @@ impl TenantRemovalCheck {
     }
 
     /// Fails if one of the tenants has been removed since the request was admitted.
-    pub fn check(&self) -> Result<(), StatusError> {
+    pub fn ensure_no_tenant_removed(&self) -> Result<(), StatusError> {
         match self
             .gate
             .as_ref()

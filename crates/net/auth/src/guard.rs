@@ -14,8 +14,9 @@ use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
-    AccessDirectory, RequestRecord, Right, SessionSealer, StoredToken, TENANT_HEADER, Tenancy, TenantRemovalCheck,
-    TenantScope, TokenAuthor, TokenGrant, TokensFile, VisibleTenants, credentials, hash_token, list_possible_secrets,
+    Right, SignInSessionCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
+    TenantRemovalDetector, TenantScope, TokenCreatorKind, TokenGrant, TokenUseOrRefusalRecord, TokensFile,
+    VisibleTenants, credentials, hash_token, list_possible_tokens_in_tenant_header,
 };
 
 /// The credentials that a path requires.
@@ -39,7 +40,7 @@ pub enum RequiredAccess {
 
 /// Who may use the operator functions (delete, flush, read the configuration) on a port that requires no tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OperatorPolicy {
+pub enum OperatorAccessPolicy {
     /// Only programs on this machine that connect through the loopback interface.
     Local,
     /// Everybody who reaches the port.
@@ -52,17 +53,17 @@ pub struct AccessGuard {
     /// `None` if the port requires no tokens.
     tokens: Option<Arc<TokensFile>>,
     access: fn(&str) -> RequiredAccess,
-    operators: OperatorPolicy,
+    operators: OperatorAccessPolicy,
     /// Whether this is the admin port, which only operators can reach.
     is_admin_port: bool,
     refused: IntCounterVec,
     /// Decrypts and checks the sessions of signed-in users. `None` if single sign-on is disabled.
-    sign_on: Option<Arc<SessionSealer>>,
-    gate: Option<Arc<dyn AccessDirectory>>,
+    sign_on: Option<Arc<SignInSessionCipher>>,
+    gate: Option<Arc<dyn TenantAndTokenDirectory>>,
 }
 
 /// Information about a request that only the listening port can provide, such as its route and its origin.
-pub trait RequestPortInfo {
+pub trait RequestRouteAndOrigin {
     /// Whether a route matches the path.
     fn is_routed(&self) -> bool;
 
@@ -88,13 +89,13 @@ pub struct AdmittedRequest {
     /// an operator, who may administer all tenants.
     pub own_tenants: Option<Vec<TenantId>>,
     /// Detects whether one of the request's tenants is removed while the request runs. The request is then stopped.
-    pub lives: TenantRemovalCheck,
+    pub lives: TenantRemovalDetector,
 }
 
 /// The facts about a request that [`AccessGuard::admit`] passes on to the check for suspended or removed tenants.
 #[derive(Clone, Copy, Debug)]
 struct RequestFacts {
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
     required: RequiredAccess,
     /// The tenant header holds a token, so it must not be recorded.
     hides_tenant: bool,
@@ -113,12 +114,12 @@ impl AccessGuard {
     /// Creates a guard that requires tokens. `access_for_path` returns what a path requires. For unknown paths it should return the strictest
     /// access.
     pub fn new(tokens: Arc<TokensFile>, access_for_path: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
-        Self::build(Some(tokens), access_for_path, OperatorPolicy::Local, registry)
+        Self::build(Some(tokens), access_for_path, OperatorAccessPolicy::Local, registry)
     }
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
     pub fn without_tokens(
-        operators: OperatorPolicy,
+        operators: OperatorAccessPolicy,
         access_for_path: fn(&str) -> RequiredAccess,
         registry: &Registry,
     ) -> Self {
@@ -128,7 +129,7 @@ impl AccessGuard {
     fn build(
         tokens: Option<Arc<TokensFile>>,
         access: fn(&str) -> RequiredAccess,
-        operators: OperatorPolicy,
+        operators: OperatorAccessPolicy,
         registry: &Registry,
     ) -> Self {
         let refused = IntCounterVec::named(
@@ -141,19 +142,19 @@ impl AccessGuard {
     }
 
     /// Also accepts the sessions of signed-in users, which `session_cipher` decrypts. `None` means that single sign-on is disabled.
-    pub fn with_sign_on(self, session_cipher: Option<Arc<SessionSealer>>) -> Self {
+    pub fn with_sign_on(self, session_cipher: Option<Arc<SignInSessionCipher>>) -> Self {
         Self { sign_on: session_cipher, ..self }
     }
 
     /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there. `directory`
     /// provides that data.
-    pub fn with_access_directory(self, directory: Arc<dyn AccessDirectory>) -> Self {
+    pub fn with_tenant_and_token_directory(self, directory: Arc<dyn TenantAndTokenDirectory>) -> Self {
         Self { gate: Some(directory), ..self }
     }
 
     /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
     pub fn for_admin_port(self) -> Self {
-        Self { operators: OperatorPolicy::Everybody, is_admin_port: true, ..self }
+        Self { operators: OperatorAccessPolicy::Everybody, is_admin_port: true, ..self }
     }
 
     /// Whether users can sign in through single sign-on.
@@ -164,14 +165,14 @@ impl AccessGuard {
     /// Decides whether the request may proceed, and counts it if it is refused.
     pub fn admit<B>(
         &self,
-        tenancy: Tenancy,
+        tenancy: TenancyMode,
         request: &Request<B>,
-        port: &impl RequestPortInfo,
+        port: &impl RequestRouteAndOrigin,
     ) -> Result<AdmittedRequest, StatusError> {
         let required = (self.access)(request.uri().path());
         // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
         let hides_tenant =
-            tenancy == Tenancy::Multi && required != RequiredAccess::Open && self.names_a_token(request.headers());
+            tenancy == TenancyMode::Multi && required != RequiredAccess::Open && self.names_a_token(request.headers());
         let admitted = match self.tokens {
             _ if hides_tenant => Err(unauthenticated(
                 "a token was sent as the tenant or as the user: send it as the password, as in http://TENANT:TOKEN@HOST",
@@ -205,13 +206,13 @@ impl AccessGuard {
                 _,
             ) => Vec::new(),
             (RequiredAccess::TenantAdmin, _) => own_tenants.clone().unwrap_or_default(),
-            (_, Tenancy::Single) => vec![TenantId::anonymous()],
-            (_, Tenancy::Multi) => {
+            (_, TenancyMode::Single) => vec![TenantId::anonymous()],
+            (_, TenancyMode::Multi) => {
                 let text = tenants.as_ref().and_then(|value| value.to_str().ok());
                 text.and_then(|text| TenantId::parse_list(text).ok()).unwrap_or_default()
             }
         };
-        let lives = self.gate.as_ref().map(|gate| TenantRemovalCheck::new(gate, served)).unwrap_or_default();
+        let lives = self.gate.as_ref().map(|gate| TenantRemovalDetector::new(gate, served)).unwrap_or_default();
         let caller_name = token.map(|token| token.name);
         Ok(AdmittedRequest { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
     }
@@ -231,22 +232,23 @@ impl AccessGuard {
         let is_token = |word: &[u8]| {
             let Some(file) = &self.tokens else { return false };
             let is_in_file = file.find(word).is_some() || file.find_deleted(word).is_some();
-            let is_of_operator = self.find_stored(word).is_some_and(|stored| stored.author == TokenAuthor::Operator);
+            let is_of_operator =
+                self.find_stored(word).is_some_and(|stored| stored.author == TokenCreatorKind::Operator);
             let is_the_password = credentials::token(headers).is_ok_and(|password| password == word);
             is_in_file || is_of_operator || is_the_password
         };
-        list_possible_secrets(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
+        list_possible_tokens_in_tenant_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
     }
 
     /// Refuses the request if the state of one of its tenants forbids it, for example because the tenant is suspended. Also records the use
     /// of the token or the refusal, which the admin API shows.
     fn pass_gate(
         &self,
-        gate: &dyn AccessDirectory,
+        gate: &dyn TenantAndTokenDirectory,
         admitted: Result<CallerIdentity, StatusError>,
         facts: RequestFacts,
         headers: &HeaderMap,
-        port: &impl RequestPortInfo,
+        port: &impl RequestRouteAndOrigin,
     ) -> Result<CallerIdentity, StatusError> {
         let RequestFacts { tenancy, required, hides_tenant } = facts;
         let caller = admitted.as_ref().ok();
@@ -254,7 +256,7 @@ impl AccessGuard {
             .map_or(headers.get(TENANT_HEADER), |caller| caller.tenants.as_ref())
             .filter(|_| !hides_tenant)
             .and_then(|value| value.to_str().ok());
-        let tenant = if tenancy == Tenancy::Single { "anonymous" } else { stated.unwrap_or_default() };
+        let tenant = if tenancy == TenancyMode::Single { "anonymous" } else { stated.unwrap_or_default() };
         let checked = match required {
             // A tenant header that cannot be parsed passes this check. The request's handler refuses it later.
             RequiredAccess::Needs(right) if caller.is_some() && right != Right::Admin => {
@@ -277,7 +279,13 @@ impl AccessGuard {
             let secret =
                 credentials::token(headers).ok().filter(|secret| !secret.starts_with(SESSION_PREFIX.as_bytes()));
             let sha256 = secret.map(|secret| hash_token(&secret)).unwrap_or_default();
-            gate.record_request(RequestRecord { token, sha256: &sha256, address: port.address(), tenant, refusal });
+            gate.record_request(TokenUseOrRefusalRecord {
+                token,
+                sha256: &sha256,
+                address: port.address(),
+                tenant,
+                refusal,
+            });
         }
         checked.and(admitted)
     }
@@ -307,7 +315,7 @@ impl AccessGuard {
         // The tokens file overrides a token stored through the admin API in two cases. The first is that the stored tokens cannot be read.
         // The second is that the stored token was created by a user who administers only some tenants.
         let is_unreadable = grant.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable);
-        if (is_unreadable || author == TokenAuthor::Customer)
+        if (is_unreadable || author == TokenCreatorKind::Customer)
             && let Some(identity) = file.find(token)
         {
             return Some(Ok(identity));
@@ -327,7 +335,7 @@ impl AccessGuard {
     /// Checks the rights and the tenants of the request's token or session.
     fn admit_by_token(
         &self,
-        tenancy: Tenancy,
+        tenancy: TenancyMode,
         required: RequiredAccess,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
@@ -336,13 +344,13 @@ impl AccessGuard {
             RequiredAccess::Account => with(Right::Query).or_else(|error| {
                 with(Right::Admin)
                     .and_then(|caller| {
-                        if tenancy == Tenancy::Single { check_operator_scope(caller, tenancy) } else { Ok(caller) }
+                        if tenancy == TenancyMode::Single { check_operator_scope(caller, tenancy) } else { Ok(caller) }
                     })
                     .map_err(|_| error)
             }),
             RequiredAccess::Operator => check_operator_scope(with(Right::Admin)?, tenancy),
             // These admin paths affect the whole process. So the token must have the right `admin` for all tenants.
-            RequiredAccess::Needs(Right::Admin) if tenancy == Tenancy::Multi => {
+            RequiredAccess::Needs(Right::Admin) if tenancy == TenancyMode::Multi => {
                 check_operator_scope(with(Right::Admin)?, tenancy)
             }
             RequiredAccess::TenantAdmin => with(Right::Admin),
@@ -352,7 +360,7 @@ impl AccessGuard {
 
     fn admit_with_right(
         &self,
-        tenancy: Tenancy,
+        tenancy: TenancyMode,
         required: RequiredAccess,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
@@ -368,8 +376,8 @@ impl AccessGuard {
             return Err(denied(format!("this token lacks the right {}, which this request requires", right.name())));
         }
         let tenants = match tenancy {
-            Tenancy::Single => check_single_tenant(&identity, required),
-            Tenancy::Multi => tenant_header(&identity.grant, headers),
+            TenancyMode::Single => check_single_tenant(&identity, required),
+            TenancyMode::Multi => tenant_header(&identity.grant, headers),
         };
         Ok(CallerIdentity { tenants: tenants?, token: Some(identity) })
     }
@@ -411,7 +419,7 @@ impl AccessGuard {
         &self,
         required: RequiredAccess,
         headers: &HeaderMap,
-        port: &impl RequestPortInfo,
+        port: &impl RequestRouteAndOrigin,
     ) -> Result<CallerIdentity, StatusError> {
         let is_for_operators = match required {
             RequiredAccess::Needs(right) => right.is_operator_only(),
@@ -431,18 +439,18 @@ impl AccessGuard {
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
-    fn check_operator(&self, port: &impl RequestPortInfo) -> Result<(), &'static str> {
+    fn check_operator(&self, port: &impl RequestRouteAndOrigin) -> Result<(), &'static str> {
         match self.operators {
-            OperatorPolicy::Everybody => Ok(()),
-            OperatorPolicy::Local => port.check_local(),
+            OperatorAccessPolicy::Everybody => Ok(()),
+            OperatorAccessPolicy::Local => port.check_local(),
         }
     }
 
     /// Returns the tenants whose metrics this caller may see.
     fn visible_tenants(
         &self,
-        tenancy: Tenancy,
-        port: &impl RequestPortInfo,
+        tenancy: TenancyMode,
+        port: &impl RequestRouteAndOrigin,
         token: Option<&Identity>,
     ) -> VisibleTenants {
         match (&self.tokens, token) {
@@ -463,14 +471,14 @@ impl AccessGuard {
 
 /// Returns the tenants to which a token or signed-in user is restricted. Returns `None` if there is no restriction, which includes a token
 /// for `anonymous` on a server without multi-tenancy.
-fn find_own_tenants(identity: &Identity, tenancy: Tenancy) -> Option<&[TenantId]> {
+fn find_own_tenants(identity: &Identity, tenancy: TenancyMode) -> Option<&[TenantId]> {
     match &identity.grant.tenants {
-        TenantScope::Some(own) if tenancy == Tenancy::Multi || !own.contains(&TenantId::anonymous()) => Some(own),
+        TenantScope::Some(own) if tenancy == TenancyMode::Multi || !own.contains(&TenantId::anonymous()) => Some(own),
         _ => None,
     }
 }
 
-fn check_operator_scope(caller: CallerIdentity, tenancy: Tenancy) -> Result<CallerIdentity, StatusError> {
+fn check_operator_scope(caller: CallerIdentity, tenancy: TenancyMode) -> Result<CallerIdentity, StatusError> {
     if caller.token.as_ref().is_some_and(|identity| find_own_tenants(identity, tenancy).is_none()) {
         return Ok(caller);
     }
@@ -508,7 +516,7 @@ fn tenant_header(grant: &TokenGrant, headers: &HeaderMap) -> Result<Option<Heade
     let text = match headers.get(TENANT_HEADER).filter(|value| !value.is_empty()) {
         None => grant.tenants.single_tenant().map(|tenant| tenant.as_str().to_owned()),
         Some(_) => {
-            let named = Tenancy::Multi.tenants(headers)?;
+            let named = TenancyMode::Multi.tenants(headers)?;
             if let Some(other) = named.iter().find(|tenant| !grant.tenants.allows(tenant)) {
                 return Err(denied(format!(
                     "this token does not allow the tenant {other}, which the header X-Scope-OrgID names"

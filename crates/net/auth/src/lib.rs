@@ -19,12 +19,17 @@ mod sign_on;
 pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
 pub use credentials::{find_cookie, translate_datadog_credentials};
-pub use gate::{AccessDirectory, RequestRecord, StoredToken, TenantRemovalCheck, TokenAuthor, list_possible_secrets};
-pub use guard::{AccessGuard, AdmittedRequest, OperatorPolicy, RequestPortInfo, RequiredAccess};
+pub use gate::{
+    StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind, TokenUseOrRefusalRecord,
+    list_possible_tokens_in_tenant_header,
+};
+pub use guard::{AccessGuard, AdmittedRequest, OperatorAccessPolicy, RequestRouteAndOrigin, RequiredAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};
-pub use session::{SessionSealer, User};
+pub use session::{SignInSessionCipher, SignedInUser};
 pub use sign_on::{CallbackParams, LoginParams, SignOn};
-pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
-pub use tokens::{FileToken, NewToken, TokensError, TokensFile, generate_datadog_token, generate_token, hash_token};
+pub use tenant::{RequestTenants, TENANT_HEADER, TenancyMode};
+pub use tokens::{
+    NewToken, TokensFile, TokensFileEntry, TokensFileError, generate_datadog_token, generate_token, hash_token,
+};
 pub use visible_tenants::VisibleTenants;

@@ -19,7 +19,7 @@ const SESSION_PURPOSE: &str = "session";
 
 /// A user who has signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct User {
+pub struct SignedInUser {
     /// The name shown in audit logs and in the web UI.
     pub name: String,
     /// The user's groups, as the provider names them. The tokens file defines the rights of each group.
@@ -28,7 +28,7 @@ pub struct User {
 
 /// Encrypts a value, such as a user's session, together with its expiry time. It refuses to decrypt the value after that time.
 #[derive(Debug)]
-pub struct SessionSealer {
+pub struct SignInSessionCipher {
     cipher: CookieCipher,
     clock: SharedClock,
 }
@@ -42,7 +42,7 @@ struct Expiring<T> {
     value: T,
 }
 
-impl SessionSealer {
+impl SignInSessionCipher {
     /// Derives the key from `secret`. The error describes what is wrong with the secret.
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
         let min = CookieCipher::SECRET_CHARS_MIN;
@@ -51,7 +51,7 @@ impl SessionSealer {
                 "auth.oidc.session-secret needs at least {min} characters: generate a secret with `openssl rand -hex 32`"
             ));
         }
-        let cipher = CookieCipher::derive(secret, KEY_SALT, b"key")
+        let cipher = CookieCipher::derive_from_secret(secret, KEY_SALT, b"key")
             .ok_or("cannot derive the encryption key for sessions from auth.oidc.session-secret")?;
         Ok(Self { cipher, clock })
     }
@@ -62,24 +62,24 @@ impl SessionSealer {
 
     /// Encrypts `value` as a text that can be decrypted only with the same `purpose`, and only during `lifetime`. Returns `None` only if
     /// serialisation or encryption fails, which is not expected.
-    pub fn seal<T: Serialize>(&self, purpose: &str, value: &T, lifetime: Duration) -> Option<String> {
+    pub fn encrypt_with_expiry<T: Serialize>(&self, purpose: &str, value: &T, lifetime: Duration) -> Option<String> {
         let expires_at_ms = self.now_ms().saturating_add(i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
-        self.cipher.seal(purpose.as_bytes(), &Expiring { expires_at_ms, value })
+        self.cipher.encrypt(purpose.as_bytes(), &Expiring { expires_at_ms, value })
     }
 
     /// Decrypts a value. Returns `None` if the text is invalid, has expired, or was encrypted with another secret or another `purpose`.
-    pub fn open<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
-        let Expiring { expires_at_ms, value } = self.cipher.open(purpose.as_bytes(), text)?;
+    pub fn decrypt_unless_expired<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
+        let Expiring { expires_at_ms, value } = self.cipher.decrypt(purpose.as_bytes(), text)?;
         (self.now_ms() < expires_at_ms).then_some(value)
     }
 
     /// Issues a session. The user sends it with each request, as a cookie or in place of a request token.
-    pub fn issue_session(&self, user: &User, lifetime: Duration) -> Option<String> {
-        Some(format!("{SESSION_PREFIX}{}", self.seal(SESSION_PURPOSE, user, lifetime)?))
+    pub fn issue_session(&self, user: &SignedInUser, lifetime: Duration) -> Option<String> {
+        Some(format!("{SESSION_PREFIX}{}", self.encrypt_with_expiry(SESSION_PURPOSE, user, lifetime)?))
     }
 
-    pub(crate) fn open_session(&self, session: &str) -> Option<User> {
-        self.open(SESSION_PURPOSE, session.strip_prefix(SESSION_PREFIX)?)
+    pub(crate) fn open_session(&self, session: &str) -> Option<SignedInUser> {
+        self.decrypt_unless_expired(SESSION_PURPOSE, session.strip_prefix(SESSION_PREFIX)?)
     }
 }
 
@@ -92,15 +92,15 @@ mod tests {
     #[test]
     fn a_text_opens_for_its_purpose_until_it_expires() {
         let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-        let seal = |secret: &str| SessionSealer::new(&Secret::new(secret), clock.to_shared_clock());
+        let seal = |secret: &str| SignInSessionCipher::new(&Secret::new(secret), clock.to_shared_clock());
         let ours = seal(&"a".repeat(32)).unwrap();
         let other = seal(&"b".repeat(32)).unwrap();
         assert!(seal("short").unwrap_err().contains("at least 32 characters"));
-        let user = User { name: "ann".to_owned(), groups: vec!["team a".to_owned()] };
+        let user = SignedInUser { name: "ann".to_owned(), groups: vec!["team a".to_owned()] };
         let session = ours.issue_session(&user, Duration::from_secs(60)).unwrap();
         assert_eq!(ours.open_session(&session), Some(user));
         assert_eq!(other.open_session(&session), None);
-        assert_eq!(ours.open::<User>("login", &session[4..]), None);
+        assert_eq!(ours.decrypt_unless_expired::<SignedInUser>("login", &session[4..]), None);
         assert_eq!(ours.open_session(&session.replace("fls_", "")), None);
         let mut changed = session.clone().into_bytes();
         changed[20] ^= 1;
@@ -115,8 +115,11 @@ mod tests {
         const COOKIE: &str = "fls_AVH6kTd_jA83ncgIs4rMyf8jqYAkHCrtm-UESFmPn6ElEzqz3Vg_U1_qE1QdIOM_blybuXxGvfFwpT2H5j6y-QGL5JNDLUi_02qWvg6RsY\
         ZviwQQDZFl";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
-        assert_eq!(seal.open_session(COOKIE), Some(User { name: "ann".to_owned(), groups: vec!["team a".to_owned()] }));
+        let seal = SignInSessionCipher::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
+        assert_eq!(
+            seal.open_session(COOKIE),
+            Some(SignedInUser { name: "ann".to_owned(), groups: vec!["team a".to_owned()] })
+        );
         clock.advance(Duration::from_secs(12 * 3600));
         assert_eq!(seal.open_session(COOKIE), None);
     }

@@ -15,13 +15,13 @@ use anyhow::Context as _;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_wire::admin::{Session, SessionRequest};
+use flamelake_wire::admin::{CreateSessionRequest, CreatedSessionToken};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, cookies};
-use crate::{SessionSealer, SignOnConfig, TokensFile, User, pkce_challenge, random_url_safe_text};
+use crate::{SignInSessionCipher, SignOnConfig, SignedInUser, TokensFile, pkce_challenge, random_url_safe_text};
 use provider::{AuthorizationRequest, Provider};
 
 /// How long a user may take to sign in at the provider.
@@ -48,7 +48,7 @@ const RETURN_PATH_BYTES_MAX: usize = 2000;
 #[derive(Clone, Debug)]
 pub struct SignOn {
     provider: Arc<Provider>,
-    sealer: Arc<SessionSealer>,
+    sealer: Arc<SignInSessionCipher>,
     tokens: Arc<TokensFile>,
     session_lifetime: Duration,
     /// Whether browsers reach the server over HTTPS, so that cookies are marked `Secure`.
@@ -137,9 +137,9 @@ impl SignOn {
         tokens: Option<&Arc<TokensFile>>,
         clock: &SharedClock,
     ) -> anyhow::Result<Option<Self>> {
-        config.check(tokens.is_some())?;
+        config.validate(tokens.is_some())?;
         let Some(tokens) = tokens.filter(|_| !config.issuer_url.is_empty()) else { return Ok(None) };
-        let seal = SessionSealer::new(&config.session_secret, Arc::clone(clock));
+        let seal = SignInSessionCipher::new(&config.session_secret, Arc::clone(clock));
         Ok(Some(Self {
             provider: Arc::new(Provider::new(config.clone(), Arc::clone(clock))?),
             sealer: Arc::new(seal.map_err(anyhow::Error::msg)?),
@@ -152,7 +152,7 @@ impl SignOn {
     }
 
     /// Returns the object that encrypts and decrypts sessions. The access check of each request needs it to read them.
-    pub fn sealer(&self) -> Arc<SessionSealer> {
+    pub fn session_cipher(&self) -> Arc<SignInSessionCipher> {
         Arc::clone(&self.sealer)
     }
 
@@ -181,7 +181,7 @@ impl SignOn {
         })?;
         let sealed = self
             .sealer
-            .seal(SIGN_IN_PURPOSE, &sign_in, SIGN_IN_LIFETIME)
+            .encrypt_with_expiry(SIGN_IN_PURPOSE, &sign_in, SIGN_IN_LIFETIME)
             .ok_or_else(|| StatusError::internal("cannot encrypt the sign-in cookie"))?;
         let name = format!("{SIGN_IN_COOKIE_PREFIX}_{}", &sign_in.state[..8]);
         let mut response = redirect(&address)?;
@@ -195,9 +195,13 @@ impl SignOn {
     /// Completes a sign-in when the identity provider redirects the browser back. For the web UI, it sets the session cookie. For
     /// `flamelake login`, it redirects the browser to that command's local port, with a code that the command exchanges for the session.
     #[boxed]
-    pub async fn callback(&self, params: CallbackParams, headers: &HeaderMap) -> Result<Response<()>, StatusError> {
+    pub async fn handle_provider_callback(
+        &self,
+        params: CallbackParams,
+        headers: &HeaderMap,
+    ) -> Result<Response<()>, StatusError> {
         let (sign_in_cookie, sign_in) = sign_in_cookies(headers)
-            .filter_map(|(name, sealed)| Some((name, self.sealer.open::<PendingSignIn>(SIGN_IN_PURPOSE, sealed)?)))
+            .filter_map(|(name, sealed)| Some((name, self.sealer.decrypt_unless_expired::<PendingSignIn>(SIGN_IN_PURPOSE, sealed)?)))
             .find(|(_, sign_in)| sign_in.state == params.state)
             .ok_or_else(|| {
                 let why = format!(
@@ -222,7 +226,8 @@ impl SignOn {
         info!(audit = "sign-in", person = person.name, groups = person.groups.join(","), "a person signed in");
         let mut response = match sign_in.command {
             Some(WaitingCommand { port, challenge }) => {
-                let sealed = self.sealer.seal(FETCH_PURPOSE, &SessionCode { session, challenge }, CODE_LIFETIME);
+                let sealed =
+                    self.sealer.encrypt_with_expiry(FETCH_PURPOSE, &SessionCode { session, challenge }, CODE_LIFETIME);
                 let sealed =
                     sealed.ok_or_else(|| StatusError::internal("cannot encrypt the session for flamelake login"))?;
                 redirect(&format!("http://127.0.0.1:{port}/?code={sealed}"))?
@@ -242,7 +247,7 @@ impl SignOn {
     }
 
     /// Returns the person whom the provider has signed in, with those of their groups that have a line in the tokens file.
-    async fn identify(&self, params: CallbackParams, sign_in: &PendingSignIn) -> anyhow::Result<User> {
+    async fn identify(&self, params: CallbackParams, sign_in: &PendingSignIn) -> anyhow::Result<SignedInUser> {
         let Some(code) = &params.code else { anyhow::bail!(params.refusal()) };
         let claims = self.provider.fetch_claims(code, &sign_in.verifier, &sign_in.nonce).await;
         let claims = claims.context("the sign-in failed at the OpenID Connect provider")?;
@@ -251,12 +256,12 @@ impl SignOn {
         let groups = groups.with_context(|| {
             format!("{name} is signed in at the provider, but has no rights on this Flamelake server")
         })?;
-        Ok(User { name, groups })
+        Ok(SignedInUser { name, groups })
     }
 
     /// Exchanges the sign-in code that `flamelake login` received from the browser for the user's session.
-    pub fn redeem_login_code(&self, request: &SessionRequest) -> Result<Session, StatusError> {
-        let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
+    pub fn redeem_login_code(&self, request: &CreateSessionRequest) -> Result<CreatedSessionToken, StatusError> {
+        let fetched = self.sealer.decrypt_unless_expired::<SessionCode>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == pkce_challenge(&request.verifier));
         let fetched = fetched.ok_or_else(|| {
             StatusError::new(
@@ -264,7 +269,7 @@ impl SignOn {
                 "the sign-in code has expired or belongs to another login command: run flamelake login again",
             )
         })?;
-        Ok(Session { token: fetched.session, expires_in: self.session_lifetime.as_secs() })
+        Ok(CreatedSessionToken { token: fetched.session, expires_in: self.session_lifetime.as_secs() })
     }
 
     /// Deletes the session cookies from this browser.
@@ -336,11 +341,11 @@ mod tests {
         5gaKMEItxmtDKHxmJXBLjSQaWUpXMRbyFMY_4u4G53rye1pFgQmSYEA2bssf6KS2kRNrIqZzlMlTIa5tDjXwfxMwtxYa3qrFZVzTW5RiwI6JzJ\
         0mn4rOIQdCMj8XHY_2epLAuPey3JC58HXRXVClopXtxaPQnWF95jQhGEeMAP1BvmF_VK8inw_aAaWk3CZh2Gr-J9FvActLC2yXEWk51Z0YQ";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = SessionSealer::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
-        let sign_in: PendingSignIn = seal.open(SIGN_IN_PURPOSE, COOKIE).unwrap();
+        let seal = SignInSessionCipher::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
+        let sign_in: PendingSignIn = seal.decrypt_unless_expired(SIGN_IN_PURPOSE, COOKIE).unwrap();
         assert_eq!(sign_in.to, "/explore");
         assert_eq!(pkce_challenge(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");
-        let fetched: SessionCode = seal.open(FETCH_PURPOSE, CODE).unwrap();
+        let fetched: SessionCode = seal.decrypt_unless_expired(FETCH_PURPOSE, CODE).unwrap();
         assert_eq!(seal.open_session(&fetched.session).unwrap().name, "ann");
     }
 }

@@ -8,7 +8,7 @@ pub const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
 
 /// Whether requests name their tenant in a header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Tenancy {
+pub enum TenancyMode {
     /// Every request belongs to the tenant `anonymous`; the header is ignored.
     #[default]
     Single,
@@ -16,21 +16,21 @@ pub enum Tenancy {
     Multi,
 }
 
-impl Tenancy {
+impl TenancyMode {
     /// Returns the tenants of a request. Fails with `unauthenticated` if a valid header is required and missing.
-    pub fn tenants(self, headers: &HeaderMap) -> Result<Tenants, StatusError> {
+    pub fn tenants(self, headers: &HeaderMap) -> Result<RequestTenants, StatusError> {
         match self {
-            Self::Single => Ok(Tenants(vec![TenantId::anonymous()])),
-            Self::Multi => Tenants::from_header(headers),
+            Self::Single => Ok(RequestTenants(vec![TenantId::anonymous()])),
+            Self::Multi => RequestTenants::from_header(headers),
         }
     }
 }
 
 /// The tenants of a request, sorted and unique. Empty only for methods that require no tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Tenants(Vec<TenantId>);
+pub struct RequestTenants(Vec<TenantId>);
 
-impl Tenants {
+impl RequestTenants {
     /// A list with a single tenant.
     pub fn one(tenant: TenantId) -> Self {
         Self(vec![tenant])
@@ -45,11 +45,11 @@ impl Tenants {
         let header = headers.get(TENANT_HEADER).map(|value| value.to_str()).transpose();
         let header = header.map_err(|_| unauthenticated("tenant id contains bytes outside of ASCII"))?;
         let ids = header.filter(|ids| !ids.is_empty()).ok_or_else(|| unauthenticated("no org id"))?;
-        TenantId::parse_list(ids).map(Self).map_err(|error| StatusError::from_coded(&error))
+        TenantId::parse_list(ids).map(Self).map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     /// Returns the single tenant of a write. Fails with `unauthenticated` for any other number, as Grafana Pyroscope does.
-    pub fn single_for_write(&self) -> Result<&TenantId, StatusError> {
+    pub fn single_tenant_for_write(&self) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [] => Err(unauthenticated("no org id")),
             [tenant] => Ok(tenant),
@@ -59,7 +59,7 @@ impl Tenants {
 
     /// Returns the only tenant of a request, for a query that does not support several tenants. Fails with `invalid_argument` if the
     /// request names more or fewer. `query_name` names the query in that error.
-    pub fn single_for_read(&self, query_name: &str) -> Result<&TenantId, StatusError> {
+    pub fn single_tenant_for_read(&self, query_name: &str) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
@@ -80,7 +80,7 @@ impl Tenants {
     }
 }
 
-impl<'a> IntoIterator for &'a Tenants {
+impl<'a> IntoIterator for &'a RequestTenants {
     type Item = &'a TenantId;
     type IntoIter = std::slice::Iter<'a, TenantId>;
     fn into_iter(self) -> Self::IntoIter {
@@ -101,7 +101,7 @@ mod tests {
         if let Some(header) = header {
             headers.insert(TENANT_HEADER, http::HeaderValue::from_static(header));
         }
-        let tenants = Tenancy::Multi.tenants(&headers).map_err(|error| error.message)?;
+        let tenants = TenancyMode::Multi.tenants(&headers).map_err(|error| error.message)?;
         Ok(tenants.iter().map(ToString::to_string).collect())
     }
 
@@ -117,13 +117,16 @@ mod tests {
     fn off_means_anonymous_whatever_the_header_says() {
         let mut headers = HeaderMap::new();
         headers.insert(TENANT_HEADER, http::HeaderValue::from_static("a/b"));
-        assert_eq!(Tenancy::Single.tenants(&headers).unwrap().single_for_write().unwrap().as_str(), "anonymous");
+        assert_eq!(
+            TenancyMode::Single.tenants(&headers).unwrap().single_tenant_for_write().unwrap().as_str(),
+            "anonymous"
+        );
     }
 
     #[test]
     fn one_of_two_is_refused() {
-        let both = Tenants(TenantId::parse_list("a|b").unwrap());
-        assert_eq!(both.single_for_write().unwrap_err().code, ErrorCode::Unauthenticated);
-        assert_eq!(both.single_for_read("profile stats").unwrap_err().code, ErrorCode::InvalidArgument);
+        let both = RequestTenants(TenantId::parse_list("a|b").unwrap());
+        assert_eq!(both.single_tenant_for_write().unwrap_err().code, ErrorCode::Unauthenticated);
+        assert_eq!(both.single_tenant_for_read("profile stats").unwrap_err().code, ErrorCode::InvalidArgument);
     }
 }

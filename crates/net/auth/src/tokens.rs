@@ -14,7 +14,7 @@ use flamelake_config::{Secret, read_text};
 use flamelake_model::{ErrorCode, HasErrorCode};
 use parking_lot::RwLock;
 
-use crate::{Right, Rights, TenantScope, TokenGrant, User};
+use crate::{Right, Rights, SignedInUser, TenantScope, TokenGrant};
 
 /// Larger files are refused without being read. This is enough for 100,000 tokens.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -40,7 +40,7 @@ enum Holder {
 
 /// Why a tokens file is rejected. An error identifies a line by its number and never quotes the token or hash.
 #[derive(Debug, thiserror::Error)]
-pub enum TokensError {
+pub enum TokensFileError {
     /// The file cannot be read.
     #[error("cannot read auth.tokens-file {path}")]
     Read {
@@ -72,7 +72,7 @@ pub enum TokensError {
     },
 }
 
-impl HasErrorCode for TokensError {
+impl HasErrorCode for TokensFileError {
     fn code(&self) -> ErrorCode {
         ErrorCode::FailedPrecondition
     }
@@ -102,7 +102,7 @@ impl Identity {
 
 /// One token of the file.
 #[derive(Debug)]
-pub struct FileToken {
+pub struct TokensFileEntry {
     /// The token's name, which need not be unique.
     pub name: Arc<str>,
     /// The hash of the token, in hexadecimal digits.
@@ -128,25 +128,25 @@ struct State {
 
 impl TokensFile {
     /// Reads the file at startup. Fails if it is invalid.
-    pub fn open(path: &Path) -> Result<Self, TokensError> {
+    pub fn open(path: &Path) -> Result<Self, TokensFileError> {
         let tokens = Self { path: path.to_owned(), state: RwLock::default() };
-        tokens.reload()?;
+        tokens.reload_and_report_if_changed()?;
         Ok(tokens)
     }
 
     /// Reloads the file and returns whether it has changed. On an error, the last valid version stays in use.
-    pub fn reload(&self) -> Result<bool, TokensError> {
-        let read = |source| TokensError::Read { path: self.path.clone(), source };
+    pub fn reload_and_report_if_changed(&self) -> Result<bool, TokensFileError> {
+        let read = |source| TokensFileError::Read { path: self.path.clone(), source };
         if std::fs::metadata(&self.path).map_err(read)?.len() > FILE_BYTES_MAX {
-            return Err(TokensError::TooLarge { path: self.path.clone() });
+            return Err(TokensFileError::TooLarge { path: self.path.clone() });
         }
         let text = read_text(&self.path).map_err(read)?;
         if self.state.read().text == text {
             return Ok(false);
         }
         // A file can be blank for a moment while a tool rewrites it. To revoke all tokens on purpose, the operator leaves a comment in it.
-        if text.trim().is_empty() && self.count() > 0 {
-            return Err(TokensError::Empty { path: self.path.clone() });
+        if text.trim().is_empty() && self.token_and_group_count() > 0 {
+            return Err(TokensFileError::Empty { path: self.path.clone() });
         }
         let grants = Arc::new(parse(&text)?);
         let mut state = self.state.write();
@@ -161,18 +161,18 @@ impl TokensFile {
     }
 
     /// The number of tokens and groups in the file.
-    pub fn count(&self) -> usize {
+    pub fn token_and_group_count(&self) -> usize {
         self.state.read().grants.len()
     }
 
     /// The tokens of the file, sorted by name.
-    pub fn list(&self) -> Vec<FileToken> {
+    pub fn list_tokens(&self) -> Vec<TokensFileEntry> {
         let grants = Arc::clone(&self.state.read().grants);
         let mut tokens = Vec::new();
         for (holder, identity) in grants.iter() {
             if let Holder::Token(hash) = holder {
                 let name = Arc::clone(&identity.name);
-                tokens.push(FileToken { name, sha256: hex::encode(hash), grant: identity.grant.clone() });
+                tokens.push(TokensFileEntry { name, sha256: hex::encode(hash), grant: identity.grant.clone() });
             }
         }
         tokens.sort_by(|left, right| (&left.name, &left.sha256).cmp(&(&right.name, &right.sha256)));
@@ -180,7 +180,7 @@ impl TokensFile {
     }
 
     /// Whether the tokens file contains a token with this hexadecimal SHA-256.
-    pub fn has_hash(&self, sha256: &str) -> bool {
+    pub fn has_token_with_hash(&self, sha256: &str) -> bool {
         let mut hash = [0; 32];
         hex::decode_to_slice(sha256, &mut hash).is_ok() && self.state.read().grants.contains_key(&Holder::Token(hash))
     }
@@ -208,7 +208,7 @@ impl TokensFile {
 
     /// Combines the rights and tenants of the groups that a signed-in user belongs to. If any of them has the `needed` right, the groups
     /// without it are ignored. This keeps a right of one group from extending to the tenants of another group.
-    pub(crate) fn identify_user(&self, user: &User, needed: Option<Right>) -> Option<Identity> {
+    pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<Right>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
         let mut groups: Vec<&Identity> = user.groups.iter().filter_map(of_group).collect();
@@ -222,7 +222,7 @@ impl TokensFile {
 
 impl fmt::Debug for TokensFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tokens").field("path", &self.path).field("count", &self.count()).finish()
+        f.debug_struct("Tokens").field("path", &self.path).field("count", &self.token_and_group_count()).finish()
     }
 }
 
@@ -243,14 +243,14 @@ fn hash(token: &[u8]) -> Hash {
     hash
 }
 
-fn parse(text: &str) -> Result<HashMap<Holder, Identity>, TokensError> {
+fn parse(text: &str) -> Result<HashMap<Holder, Identity>, TokensFileError> {
     let mut grants = HashMap::new();
     for (at, line) in text.lines().enumerate() {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let wrong = |problem: String| TokensError::Line { line: at + 1, problem };
+        let wrong = |problem: String| TokensFileError::Line { line: at + 1, problem };
         let (holder, identity) = parse_line(line).map_err(wrong)?;
         if grants.insert(holder, identity).is_some() {
             return Err(wrong(
@@ -358,11 +358,11 @@ mod tests {
         let tokens = TokensFile::open(file.path()).unwrap();
         for blank in ["", "\r\n"] {
             std::fs::write(file.path(), blank).unwrap();
-            assert!(matches!(tokens.reload(), Err(TokensError::Empty { .. })));
-            assert_eq!(tokens.count(), 1);
+            assert!(matches!(tokens.reload_and_report_if_changed(), Err(TokensFileError::Empty { .. })));
+            assert_eq!(tokens.token_and_group_count(), 1);
         }
         std::fs::write(file.path(), "# none\n").unwrap();
-        assert!(tokens.reload().unwrap() && tokens.count() == 0);
+        assert!(tokens.reload_and_report_if_changed().unwrap() && tokens.token_and_group_count() == 0);
     }
 
     #[test]
@@ -374,7 +374,8 @@ mod tests {
         let groups = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         assert_eq!(tokens.groups(), groups(&["/b", "ops", "team a"]));
         let may = |names: &[&str], needed| {
-            let identity = tokens.identify_user(&User { name: "ann".to_owned(), groups: groups(names) }, needed)?;
+            let identity =
+                tokens.identify_user(&SignedInUser { name: "ann".to_owned(), groups: groups(names) }, needed)?;
             Some(format!("{} {}", identity.grant.tenants, identity.grant.rights))
         };
         assert_eq!(may(&["team a", "/b"], Some(Right::Query)).unwrap(), "a,b,c query,delete");
@@ -425,18 +426,18 @@ mod tests {
     fn the_last_good_file_holds() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("tokens");
-        assert!(matches!(TokensFile::open(&path), Err(TokensError::Read { .. })));
+        assert!(matches!(TokensFile::open(&path), Err(TokensFileError::Read { .. })));
         std::fs::write(&path, format!("{ABC} a push")).unwrap();
         let tokens = TokensFile::open(&path).unwrap();
         assert!(tokens.find(b"abc").is_some() && tokens.find(b"abd").is_none());
-        assert!(!tokens.reload().unwrap());
+        assert!(!tokens.reload_and_report_if_changed().unwrap());
         std::fs::write(&path, "nonsense").unwrap();
         for _ in 0..2 {
-            assert!(tokens.reload().is_err());
+            assert!(tokens.reload_and_report_if_changed().is_err());
             assert!(tokens.find(b"abc").is_some());
         }
         std::fs::write(&path, "# none").unwrap();
-        assert!(tokens.reload().unwrap());
+        assert!(tokens.reload_and_report_if_changed().unwrap());
         assert!(tokens.find(b"abc").is_none());
     }
 

@@ -15,14 +15,14 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 /// The TLS certificates of an HTTP client. By default, the client trusts the system's CA certificates and has no client
 /// certificate.
 #[derive(Clone, Debug, Default)]
-pub struct Certificates {
+pub struct HttpClientCertificates {
     /// The TLS configuration that trusts custom CA certificates, if any are set. It also contains the client certificate, because reqwest
     /// ignores its other TLS settings when it gets this configuration.
     own_trust: Option<ClientConfig>,
     identity: Option<Identity>,
 }
 
-impl Certificates {
+impl HttpClientCertificates {
     /// Parses PEM data. `trusted_ca_pem` replaces the system's CA certificates. `client_cert_and_key_pem` contains a client certificate and
     /// its private key.
     pub fn from_pem(trusted_ca_pem: Option<&[u8]>, client_cert_and_key_pem: Option<&[u8]>) -> anyhow::Result<Self> {

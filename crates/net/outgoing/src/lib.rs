@@ -11,7 +11,7 @@ use reqwest::header::HeaderMap;
 use reqwest::redirect::{Attempt, Policy};
 use reqwest::{Client, ClientBuilder, NoProxy, Proxy, Response};
 
-pub use certificates::Certificates;
+pub use certificates::HttpClientCertificates;
 
 /// Maximum time to connect, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,9 +27,9 @@ pub struct HttpOptions {
     /// Maximum time of a request, up to the end of the response's body.
     pub timeout: Duration,
     /// Which redirects are followed.
-    pub redirects: Redirects,
+    pub redirects: RedirectPolicy,
     /// The trusted CA certificates and the client certificate.
-    pub certificates: Certificates,
+    pub certificates: HttpClientCertificates,
     /// If true, building the client fails on a machine without CA certificates. If false, the client then supports only
     /// plain HTTP.
     pub needs_tls: bool,
@@ -39,7 +39,7 @@ pub struct HttpOptions {
 
 /// Which redirects a client follows. A redirect that is not followed is returned as the response.
 #[derive(Clone, Copy, Debug)]
-pub enum Redirects {
+pub enum RedirectPolicy {
     /// Follow no redirects, so that credentials and data go only to the configured URL.
     Never,
     /// Follow redirects within the same origin, so that a server cannot send the client to another server.
@@ -52,13 +52,13 @@ pub enum Redirects {
 impl HttpOptions {
     /// The options of a client that trusts the CA certificates of this machine, and follows no redirect.
     pub fn new(timeout: Duration) -> Self {
-        let certificates = Certificates::default();
+        let certificates = HttpClientCertificates::default();
         let headers = HeaderMap::new();
-        Self { timeout, redirects: Redirects::Never, certificates, needs_tls: false, headers }
+        Self { timeout, redirects: RedirectPolicy::Never, certificates, needs_tls: false, headers }
     }
 
     /// Builds the client. This reads the environment and the machine's CA certificates, but does not connect yet.
-    pub fn build(&self) -> reqwest::Result<Client> {
+    pub fn build_client(&self) -> reqwest::Result<Client> {
         match self.builder().build() {
             // Building fails on a machine without CA certificates, but plain HTTP does not need any.
             Err(_) if !self.needs_tls => self.builder().tls_certs_only([]).build(),
@@ -68,12 +68,12 @@ impl HttpOptions {
 
     fn builder(&self) -> ClientBuilder {
         let redirects = match self.redirects {
-            Redirects::Never => Policy::none(),
-            Redirects::SameOrigin => Policy::custom(|attempt: Attempt<'_>| {
+            RedirectPolicy::Never => Policy::none(),
+            RedirectPolicy::SameOrigin => Policy::custom(|attempt: Attempt<'_>| {
                 let is_same = attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
                 if is_same && attempt.previous().len() <= REDIRECTS_MAX { attempt.follow() } else { attempt.stop() }
             }),
-            Redirects::Anywhere => Policy::default(),
+            RedirectPolicy::Anywhere => Policy::default(),
         };
         let builder = Client::builder()
             .timeout(self.timeout)
@@ -98,7 +98,7 @@ fn with_proxies(builder: ClientBuilder) -> ClientBuilder {
 }
 
 /// Reads the body of a response. Returns `None`, and stops reading, as soon as it is known to exceed `bytes_max`.
-pub async fn read_at_most(response: &mut Response, bytes_max: usize) -> reqwest::Result<Option<Vec<u8>>> {
+pub async fn read_body_within_limit(response: &mut Response, bytes_max: usize) -> reqwest::Result<Option<Vec<u8>>> {
     if response.content_length().is_some_and(|bytes| bytes > bytes_max as u64) {
         return Ok(None);
     }

@@ -9,24 +9,25 @@ use std::time::Instant;
 
 use flamelake_model::TenantId;
 use flamelake_ring::{
-    MEMBER_FORMAT_VERSION, Member, MemberId, MemberStatus, RingHash, RingSnapshot, Role, State, choose_ring_tokens,
+    ClusterMemberRecord, ClusterRole, HashRingPosition, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
+    MemberStatus, RingSnapshot, choose_ring_tokens,
 };
 use ulid::Ulid;
 
 const TOKENS: usize = 128;
 const KEYS: u32 = 100_000;
 
-fn member(number: usize, others: &[Member]) -> Member {
+fn member(number: usize, others: &[ClusterMemberRecord]) -> ClusterMemberRecord {
     let name = format!("ingester-{number}");
     let tokens = choose_ring_tokens(&name, &[], TOKENS, &others.iter().collect::<Vec<_>>());
-    Member {
+    ClusterMemberRecord {
         format: MEMBER_FORMAT_VERSION,
         id: MemberId::parse(&name).expect("a plain name"),
         incarnation: Ulid::from_parts(1, 1),
-        roles: vec![Role::Ingester],
+        roles: vec![ClusterRole::Ingester],
         address: format!("10.0.{}.{}:9095", number / 256, number % 256),
         zone: String::new(),
-        state: State::Active,
+        state: MemberLifecycleState::Active,
         log_url: Some("bucket".to_owned()),
         opens_marks: false,
         storage_format: None,
@@ -38,18 +39,18 @@ fn member(number: usize, others: &[Member]) -> Member {
     }
 }
 
-fn snapshot(members: &[Member]) -> RingSnapshot {
-    let seen = |member: &Member| MemberStatus::new(Arc::new(member.clone()), true, false);
+fn snapshot(members: &[ClusterMemberRecord]) -> RingSnapshot {
+    let seen = |member: &ClusterMemberRecord| MemberStatus::new(Arc::new(member.clone()), true, false);
     RingSnapshot::new(1, members.iter().map(seen).collect())
 }
 
-fn keys() -> Vec<RingHash> {
+fn keys() -> Vec<HashRingPosition> {
     let tenant = TenantId::anonymous();
-    (0..KEYS).map(|number| RingHash::for_service(&tenant, &format!("service-{number}"))).collect()
+    (0..KEYS).map(|number| HashRingPosition::for_service(&tenant, &format!("service-{number}"))).collect()
 }
 
-fn owners(snapshot: &RingSnapshot, keys: &[RingHash]) -> Vec<MemberId> {
-    keys.iter().map(|key| snapshot.ingesters_for(*key, 1)[0].id.clone()).collect()
+fn owners(snapshot: &RingSnapshot, keys: &[HashRingPosition]) -> Vec<MemberId> {
+    keys.iter().map(|key| snapshot.ingesters_for_ring_position(*key, 1)[0].id.clone()).collect()
 }
 
 fn main() {
@@ -57,7 +58,7 @@ fn main() {
     println!(
         "| ingesters | largest share / fair | services moved by one more | fair | bytes in etcd | a view is built in | a lookup |\n|---|---|---|---|---|---|---|"
     );
-    let mut members: Vec<Member> = Vec::new();
+    let mut members: Vec<ClusterMemberRecord> = Vec::new();
     for size in [1, 3, 10, 30, 100, 300, 1_000] {
         while members.len() < size {
             members.push(member(members.len(), &members));
@@ -65,11 +66,11 @@ fn main() {
         let started = Instant::now();
         let before = snapshot(&members);
         let built = started.elapsed();
-        let shares = before.ring_fraction_by_member(Role::Ingester);
+        let shares = before.ring_fraction_by_member(ClusterRole::Ingester);
         let largest = shares.iter().map(|(_, share)| *share).fold(0.0, f64::max) * size as f64;
         let bytes: usize = members.iter().map(|member| member.to_json().len()).sum();
         let started = Instant::now();
-        keys.iter().for_each(|key| drop(black_box(before.ingesters_for(*key, 3))));
+        keys.iter().for_each(|key| drop(black_box(before.ingesters_for_ring_position(*key, 3))));
         let lookup = started.elapsed() / KEYS;
         let joining = member(size, &members);
         let after = snapshot(&members.iter().cloned().chain([joining]).collect::<Vec<_>>());

@@ -6,7 +6,7 @@ use crate::member::MemberId;
 
 /// An error from the store that holds the cluster's member list. That store is etcd, or an in-memory replacement for it.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
+pub enum MemberStoreError {
     /// The store is unreachable, timed out or closed the stream. The call can be retried.
     #[error("cannot {action}: {message}")]
     Unavailable {
@@ -41,7 +41,7 @@ pub enum StoreError {
 pub enum RingError {
     /// The member store failed.
     #[error("ring: {0}")]
-    Store(#[from] StoreError),
+    Store(#[from] MemberStoreError),
     /// Another process registered under the same id; this one must stop writing.
     #[error("ring: another process registered as {id}: give each process its own ring.instance-id")]
     Superseded {
@@ -67,8 +67,8 @@ pub enum RingError {
 impl HasErrorCode for RingError {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::Store(StoreError::Denied { .. }) => ErrorCode::PermissionDenied,
-            Self::Store(StoreError::Config(_)) | Self::Config(_) => ErrorCode::InvalidArgument,
+            Self::Store(MemberStoreError::Denied { .. }) => ErrorCode::PermissionDenied,
+            Self::Store(MemberStoreError::Config(_)) | Self::Config(_) => ErrorCode::InvalidArgument,
             Self::Store(_) => ErrorCode::Unavailable,
             Self::Superseded { .. } | Self::Refused(_) => ErrorCode::FailedPrecondition,
             Self::NotFound(_) => ErrorCode::NotFound,

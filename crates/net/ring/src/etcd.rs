@@ -17,29 +17,29 @@ use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt as _;
 
 use crate::config::RingConfig;
-use crate::error::StoreError;
+use crate::error::MemberStoreError;
 use crate::store::{
-    ChangeBatch, ChangeBatchStream, KeyListing, KeyWrite, LeaseId, MemberStore, Revision, RevisionPrecondition,
-    Transaction,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreListing, MemberStoreRevision,
+    MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition,
 };
 use endpoints::Endpoints;
 use keys::Keys;
-pub use names::EtcdNameRegistry;
+pub use names::EtcdNameClaimRegistry;
 
 /// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// A [`MemberStore`] in etcd. Connects on the first call, and reconnects after a failed call.
-pub struct EtcdStore {
+pub struct EtcdMemberStore {
     endpoints: Endpoints,
     keys: Keys,
     /// The time to live, in seconds, of the lease that etcd granted most recently; 0 before the first lease.
     granted_seconds: AtomicU64,
 }
 
-impl EtcdStore {
+impl EtcdMemberStore {
     /// Loads the TLS files, but does not connect yet. An error names the invalid configuration key.
-    pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, StoreError> {
+    pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {
         let endpoints = Endpoints::new(connect::Settings::new(&config.etcd)?, clock);
         Ok(Self { endpoints, keys: Keys::new(&config.etcd.prefix), granted_seconds: AtomicU64::new(0) })
     }
@@ -49,7 +49,7 @@ impl EtcdStore {
         &self,
         action: &'static str,
         call: impl Fn(Client) -> Reply,
-    ) -> Result<T, StoreError> {
+    ) -> Result<T, MemberStoreError> {
         self.endpoints.call(action, call).await
     }
 }
@@ -64,19 +64,19 @@ fn has_message(error: &Error, text: &str) -> bool {
     matches!(error, Error::GRpcStatus(status) if status.message().contains(text))
 }
 
-fn store_error(action: &'static str, error: &Error) -> StoreError {
+fn store_error(action: &'static str, error: &Error) -> MemberStoreError {
     let message = error.to_string();
     match error {
         Error::GRpcStatus(status) if TRANSIENT_ERRORS.iter().any(|text| has_message(error, text)) => {
-            StoreError::Unavailable { action, message: status.message().to_owned() }
+            MemberStoreError::Unavailable { action, message: status.message().to_owned() }
         }
         // These gRPC status codes mean that access is denied: 3 InvalidArgument (wrong password), 7 PermissionDenied, 9 FailedPrecondition
         // (authentication is disabled) and 16 Unauthenticated.
         Error::GRpcStatus(status) if matches!(i32::from(status.code()), 3 | 7 | 9 | 16) => {
-            StoreError::Denied { action, message: status.message().to_owned() }
+            MemberStoreError::Denied { action, message: status.message().to_owned() }
         }
-        Error::GRpcStatus(status) => StoreError::Unavailable { action, message: status.message().to_owned() },
-        _ => StoreError::Unavailable { action, message },
+        Error::GRpcStatus(status) => MemberStoreError::Unavailable { action, message: status.message().to_owned() },
+        _ => MemberStoreError::Unavailable { action, message },
     }
 }
 
@@ -85,8 +85,8 @@ fn is_not_found(error: &Error) -> bool {
 }
 
 #[async_trait]
-impl MemberStore for EtcdStore {
-    async fn list(&self) -> Result<KeyListing, StoreError> {
+impl MemberStore for EtcdMemberStore {
+    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError> {
         let answer = self.call("list members", |client| {
             let root = self.keys.root();
             async move {
@@ -97,10 +97,10 @@ impl MemberStore for EtcdStore {
         let answer = answer.await?;
         let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
         let keys = answer.kvs().iter().filter_map(|kv| self.keys.read(kv.key(), Some((kv.value(), kv.mod_revision()))));
-        Ok(KeyListing { revision, keys: keys.collect() })
+        Ok(MemberStoreListing { revision, keys: keys.collect() })
     }
 
-    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError> {
+    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {
         let stream = self.call("watch members", |client| {
             let root = self.keys.root();
             async move {
@@ -120,7 +120,7 @@ impl MemberStore for EtcdStore {
         Ok(changes.boxed())
     }
 
-    async fn grant(&self, ttl: Duration) -> Result<LeaseId, StoreError> {
+    async fn grant(&self, ttl: Duration) -> Result<LeaseId, MemberStoreError> {
         let seconds = i64::try_from(ttl.as_millis().div_ceil(1000)).unwrap_or(i64::MAX);
         let grant = |mut client: Client| async move { client.lease_grant(seconds, None).await };
         let lease = self.call("grant a lease", grant).await?;
@@ -132,7 +132,7 @@ impl MemberStore for EtcdStore {
         requested.max(Duration::from_secs(self.granted_seconds.load(Ordering::Relaxed)))
     }
 
-    async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
+    async fn renew(&self, lease: LeaseId) -> Result<bool, MemberStoreError> {
         let renew = |mut client: Client| async move {
             match client.lease_keep_alive(lease).await {
                 // `lease_keep_alive` reads the first response before it returns, so the lease has been renewed.
@@ -145,7 +145,7 @@ impl MemberStore for EtcdStore {
         self.call("renew the lease", renew).await
     }
 
-    async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError> {
+    async fn revoke(&self, lease: LeaseId) -> Result<(), MemberStoreError> {
         let revoke = |mut client: Client| async move {
             match client.lease_revoke(lease).await {
                 Err(error) if !is_not_found(&error) => Err(error),
@@ -155,7 +155,7 @@ impl MemberStore for EtcdStore {
         self.call("revoke the lease", revoke).await
     }
 
-    async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError> {
+    async fn commit(&self, transaction: MemberStoreTransaction) -> Result<bool, MemberStoreError> {
         let guards: Vec<Compare> = transaction.guards.iter().map(|guard| self.guard(guard)).collect();
         let writes: Vec<TxnOp> = transaction.writes.into_iter().map(|write| self.write(write)).collect();
         let transaction = Txn::new().when(guards).and_then(writes);
@@ -174,7 +174,7 @@ impl MemberStore for EtcdStore {
     }
 }
 
-impl EtcdStore {
+impl EtcdMemberStore {
     fn guard(&self, guard: &RevisionPrecondition) -> Compare {
         let (key, revision) = match guard {
             RevisionPrecondition::Member(id, revision) => (self.keys.member(id), revision),
@@ -184,24 +184,28 @@ impl EtcdStore {
         Compare::mod_revision(key, CompareOp::Equal, *revision)
     }
 
-    fn write(&self, write: KeyWrite) -> TxnOp {
+    fn write(&self, write: MemberStoreWrite) -> TxnOp {
         match write {
-            KeyWrite::Member(member) => TxnOp::put(self.keys.member(&member.id), member.to_json(), None),
-            KeyWrite::DropMember(id) => TxnOp::delete(self.keys.member(&id), None),
-            KeyWrite::Alive(id, alive, lease) => {
+            MemberStoreWrite::Member(member) => TxnOp::put(self.keys.member(&member.id), member.to_json(), None),
+            MemberStoreWrite::DropMember(id) => TxnOp::delete(self.keys.member(&id), None),
+            MemberStoreWrite::Alive(id, alive, lease) => {
                 TxnOp::put(self.keys.alive(&id), keys::json(&alive), Some(PutOptions::new().with_lease(lease)))
             }
-            KeyWrite::DropAlive(id) => TxnOp::delete(self.keys.alive(&id), None),
-            KeyWrite::Forget(id) => TxnOp::put(self.keys.forget(&id), "{}", None),
-            KeyWrite::DropForget(id) => TxnOp::delete(self.keys.forget(&id), None),
-            KeyWrite::Epoch(epoch) => TxnOp::put(self.keys.epoch(), epoch.to_string(), None),
-            KeyWrite::Origin(origin) => TxnOp::put(self.keys.origin(), origin.to_string(), None),
+            MemberStoreWrite::DropAlive(id) => TxnOp::delete(self.keys.alive(&id), None),
+            MemberStoreWrite::Forget(id) => TxnOp::put(self.keys.forget(&id), "{}", None),
+            MemberStoreWrite::DropForget(id) => TxnOp::delete(self.keys.forget(&id), None),
+            MemberStoreWrite::Epoch(epoch) => TxnOp::put(self.keys.epoch(), epoch.to_string(), None),
+            MemberStoreWrite::Origin(origin) => TxnOp::put(self.keys.origin(), origin.to_string(), None),
         }
     }
 }
 
-async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> Result<ChangeBatch, StoreError> {
-    let cut = |message: &str| StoreError::Unavailable { action: "watch members", message: message.to_owned() };
+async fn next_batch(
+    stream: &mut WatchStream,
+    keys: &Keys,
+    after: MemberStoreRevision,
+) -> Result<MemberStoreChangeBatch, MemberStoreError> {
+    let cut = |message: &str| MemberStoreError::Unavailable { action: "watch members", message: message.to_owned() };
     let answer = loop {
         let answer = stream.message().await.map_err(|error| store_error("watch members", &error))?;
         let answer = answer.ok_or_else(|| cut("etcd closed the watch stream"))?;
@@ -210,11 +214,11 @@ async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> R
         }
     };
     if answer.compact_revision() > 0 {
-        return Err(StoreError::Compacted { after });
+        return Err(MemberStoreError::Compacted { after });
     }
     if answer.canceled() {
         let message = answer.cancel_reason().to_owned();
-        return Err(StoreError::Denied { action: "watch members", message });
+        return Err(MemberStoreError::Denied { action: "watch members", message });
     }
     let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
     let change = |event: &etcd_client::Event| {
@@ -222,12 +226,12 @@ async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> R
         let value = (event.event_type() == EventType::Put).then(|| (kv.value(), kv.mod_revision()));
         keys.read(kv.key(), value)
     };
-    Ok(ChangeBatch { revision, changes: answer.events().iter().filter_map(change).collect() })
+    Ok(MemberStoreChangeBatch { revision, changes: answer.events().iter().filter_map(change).collect() })
 }
 
-impl std::fmt::Debug for EtcdStore {
+impl std::fmt::Debug for EtcdMemberStore {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("EtcdStore").field("endpoints", &self.endpoints).field("keys", &self.keys).finish()
+        f.debug_struct("EtcdMemberStore").field("endpoints", &self.endpoints).field("keys", &self.keys).finish()
     }
 }
 
@@ -235,9 +239,9 @@ impl std::fmt::Debug for EtcdStore {
 ///
 /// # Errors
 /// Fails if the etcd settings are invalid or a TLS file cannot be read.
-pub fn open_member_store(config: &RingConfig, clock: &SharedClock) -> Result<Arc<dyn MemberStore>, StoreError> {
+pub fn open_member_store(config: &RingConfig, clock: &SharedClock) -> Result<Arc<dyn MemberStore>, MemberStoreError> {
     if config.etcd.endpoints.is_empty() {
-        return Ok(Arc::new(crate::memory::MemoryStore::new()));
+        return Ok(Arc::new(crate::memory::InMemoryMemberStore::new()));
     }
-    Ok(Arc::new(EtcdStore::new(config, Arc::clone(clock))?))
+    Ok(Arc::new(EtcdMemberStore::new(config, Arc::clone(clock))?))
 }

@@ -7,9 +7,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// One of the 2³² positions on the consistent-hash ring. The hash functions are fixed across releases, because all processes of a cluster
 /// must compute the same positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RingHash(pub u32);
+pub struct HashRingPosition(pub u32);
 
-impl RingHash {
+impl HashRingPosition {
     /// The ring position that assigns a tenant's service to an ingester. One ingester then holds all the functions and stacks of that
     /// service.
     pub fn for_service(tenant: &TenantId, service: &str) -> Self {
@@ -28,7 +28,7 @@ impl RingHash {
 
     /// The position on the hash ring at which the search for a tenant's ingesters starts. It differs from [`for_tenant`](Self::for_tenant),
     /// which chooses the tenant's compactor. Otherwise a process that runs both roles would tend to get both jobs for the same tenant.
-    pub fn for_first_ingester(tenant: &TenantId) -> Self {
+    pub fn for_first_ingester_of_tenant(tenant: &TenantId) -> Self {
         Self::of(&[b"home", tenant.as_str().as_bytes()])
     }
 
@@ -45,7 +45,7 @@ impl RingHash {
     }
 
     /// The ring position that decides which ingester recovers the write-ahead log of the dead process `member_id`.
-    pub fn for_member(member_id: &str) -> Self {
+    pub fn for_log_recovery_of_member(member_id: &str) -> Self {
         Self::of(&[b"member", member_id.as_bytes()])
     }
 
@@ -64,10 +64,10 @@ mod tests {
     fn keys_stay_where_they_are() {
         let tenant = TenantId::anonymous();
         let keys = [
-            RingHash::for_service(&tenant, "checkout"),
-            RingHash::for_block(Ulid::from_parts(1, 2)),
-            RingHash::for_tenant(&tenant),
+            HashRingPosition::for_service(&tenant, "checkout"),
+            HashRingPosition::for_block(Ulid::from_parts(1, 2)),
+            HashRingPosition::for_tenant(&tenant),
         ];
-        assert_eq!(keys, [RingHash(325_758_979), RingHash(703_362_212), RingHash(520_474_859)]);
+        assert_eq!(keys, [HashRingPosition(325_758_979), HashRingPosition(703_362_212), HashRingPosition(520_474_859)]);
     }
 }

@@ -39,22 +39,22 @@ mod error;
 mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
-pub use error::{RingError, StoreError};
-pub use etcd::{EtcdNameRegistry, EtcdStore, open_member_store};
-pub use key::RingHash;
+pub use error::{MemberStoreError, RingError};
+pub use etcd::{EtcdMemberStore, EtcdNameClaimRegistry, open_member_store};
+pub use key::HashRingPosition;
 pub use member::{
-    LivenessRecord, MEMBER_FORMAT_VERSION, Member, MemberAnnouncement, MemberId, RING_TOKENS_PER_MEMBER_MAX, Role,
-    State,
+    ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
+    RING_TOKENS_PER_MEMBER_MAX, StatePublishedByMember,
 };
 pub use membership::{MemberIdentity, Membership};
-pub use memory::MemoryStore;
+pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};
-pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
+pub use ring::{ForgetMemberOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, RingSnapshot};
-pub use spread::IngesterSpread;
+pub use spread::IngesterCountRule;
 pub use store::{
-    ChangeBatch, ChangeBatchStream, KeyChange, KeyListing, KeyWrite, LeaseId, MemberStore, Revision,
-    RevisionPrecondition, Transaction, VersionedValue,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreListing,
+    MemberStoreRevision, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
 pub use token_ring::TokenRing;
 pub use tokens::choose_ring_tokens;

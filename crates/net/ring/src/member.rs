@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use ulid::Ulid;
 
-use crate::spread::IngesterSpread;
+use crate::spread::IngesterCountRule;
 
 /// The version of the format in which this release stores member records.
 pub const MEMBER_FORMAT_VERSION: u32 = 1;
@@ -53,7 +53,7 @@ impl fmt::Display for MemberId {
 /// A job that a process performs in the cluster, such as ingesting or querying.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Role {
+pub enum ClusterRole {
     /// Accepts profiles.
     Distributor,
     /// Makes profiles durable and holds the recent ones.
@@ -69,7 +69,7 @@ pub enum Role {
     Unknown,
 }
 
-impl Role {
+impl ClusterRole {
     /// All roles that this release of Flamelake knows.
     pub const ALL: [Self; 5] = [Self::Distributor, Self::Ingester, Self::StoreGateway, Self::Querier, Self::Compactor];
 
@@ -95,7 +95,7 @@ impl Role {
 /// The lifecycle state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
-pub enum State {
+pub enum MemberLifecycleState {
     /// Registered, but not accepting work yet.
     Joining,
     /// Accepts work.
@@ -107,7 +107,7 @@ pub enum State {
     Unknown,
 }
 
-impl State {
+impl MemberLifecycleState {
     /// The name used in stored records, reports and messages.
     pub fn name(self) -> &'static str {
         match self {
@@ -122,18 +122,18 @@ impl State {
 /// State that a member publishes to the other members, and updates while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct MemberAnnouncement {
+pub struct StatePublishedByMember {
     /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
     /// The tenants and services that, according to this process, push too much data for one ingester and must be spread over several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub spreads: Vec<IngesterSpread>,
+    pub spreads: Vec<IngesterCountRule>,
 }
 
 /// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`LivenessRecord`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Member {
+pub struct ClusterMemberRecord {
     /// The [`MEMBER_FORMAT_VERSION`] in which the record was written.
     pub format: u32,
     /// The member's name.
@@ -141,14 +141,14 @@ pub struct Member {
     /// Identifies one run of the process; generated at each start.
     pub incarnation: Ulid,
     /// The roles that the process runs.
-    pub roles: Vec<Role>,
+    pub roles: Vec<ClusterRole>,
     /// The host and port of the member's internal gRPC server.
     pub address: String,
     /// The failure domain: members of one zone can fail together. Empty if there is no zone.
     #[serde(default)]
     pub zone: String,
     /// The lifecycle state.
-    pub state: State,
+    pub state: MemberLifecycleState,
     /// The location of the member's write-ahead log. `None` if there is nothing to recover when the member is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_url: Option<String>,
@@ -161,12 +161,12 @@ pub struct Member {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_format: Option<u32>,
     /// The highest format version of catalogs and blocks that the member's release can read, regardless of its settings. Read it through
-    /// [`Member::newest_readable_format_version`].
+    /// [`ClusterMemberRecord::newest_readable_format_version`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads_format: Option<u32>,
     /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
-    pub announcement: MemberAnnouncement,
+    pub announcement: StatePublishedByMember,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
     /// When the member was switched to read-only mode, in Unix milliseconds. `None` if it accepts writes.
@@ -176,9 +176,9 @@ pub struct Member {
     pub tokens: Vec<u32>,
 }
 
-impl Member {
+impl ClusterMemberRecord {
     /// Whether the member runs this role.
-    pub fn has_role(&self, role: Role) -> bool {
+    pub fn has_role(&self, role: ClusterRole) -> bool {
         self.roles.contains(&role)
     }
 
@@ -189,7 +189,7 @@ impl Member {
     }
 
     /// Whether another ingester can recover this member's write-ahead log. It cannot if the log is on the member's own disk.
-    pub fn log_is_shared(&self) -> bool {
+    pub fn is_log_recoverable_by_others(&self) -> bool {
         self.log_url.as_deref().is_some_and(|url| !url.starts_with("file:"))
     }
 
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn the_stored_form_stays() {
-        let member = Member::from_json(&id("a-0"), STORED.as_bytes()).unwrap();
+        let member = ClusterMemberRecord::from_json(&id("a-0"), STORED.as_bytes()).unwrap();
         assert_eq!(String::from_utf8(member.to_json()).unwrap(), STORED);
     }
 
@@ -254,9 +254,9 @@ mod tests {
     fn newer_words_are_read_and_newer_formats_are_not() {
         let newer =
             STORED.replace("store-gateway", "symbolizer").replace("ACTIVE", "DREAMING").replace(":7", ":7,\"x\":1");
-        let member = Member::from_json(&id("a-0"), newer.as_bytes()).unwrap();
-        assert_eq!((member.roles[1], member.state), (Role::Unknown, State::Unknown));
-        let error = |text: &str| Member::from_json(&id("a-0"), text.as_bytes()).unwrap_err();
+        let member = ClusterMemberRecord::from_json(&id("a-0"), newer.as_bytes()).unwrap();
+        assert_eq!((member.roles[1], member.state), (ClusterRole::Unknown, MemberLifecycleState::Unknown));
+        let error = |text: &str| ClusterMemberRecord::from_json(&id("a-0"), text.as_bytes()).unwrap_err();
         assert_eq!(
             error(&STORED.replace(":1,\"id", ":2,\"id")),
             "the member record has format 2, which is newer than the supported format 1"

@@ -11,10 +11,13 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{error, info, warn};
 use ulid::Ulid;
 
-use crate::error::{RingError, StoreError};
-use crate::member::{LivenessRecord, MEMBER_FORMAT_VERSION, Member, MemberAnnouncement, MemberId, Role, State};
+use crate::error::{MemberStoreError, RingError};
+use crate::member::{
+    ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
+    StatePublishedByMember,
+};
 use crate::shared::{Shared, is_registered};
-use crate::store::{KeyWrite, LeaseId, MemberStore, RevisionPrecondition, Transaction};
+use crate::store::{LeaseId, MemberStore, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition};
 use crate::tokens::choose_ring_tokens;
 use crate::view::View;
 
@@ -31,7 +34,7 @@ pub struct MemberIdentity {
     /// write-ahead log that this run opens.
     pub incarnation: Ulid,
     /// The roles that this process runs.
-    pub roles: Vec<Role>,
+    pub roles: Vec<ClusterRole>,
     /// Host and port of the internal gRPC server.
     pub address: String,
     /// The failure domain; empty if there is no zone.
@@ -42,9 +45,9 @@ pub struct MemberIdentity {
     /// mark. It directs the tenant's queries to this ingester.
     pub opens_marks: bool,
     /// The highest format version of catalogs and blocks that this process can read and that its settings allow. See
-    /// [`Member::storage_format`].
+    /// [`ClusterMemberRecord::storage_format`].
     pub storage_format: Option<u32>,
-    /// The highest format version of catalogs and blocks that this release can read. See [`Member::reads_format`].
+    /// The highest format version of catalogs and blocks that this release can read. See [`ClusterMemberRecord::reads_format`].
     pub reads_format: Option<u32>,
 }
 
@@ -64,12 +67,12 @@ impl Membership {
         shared: Arc<Shared>,
         store: Arc<dyn MemberStore>,
         instance: MemberIdentity,
-        state: State,
+        state: MemberLifecycleState,
     ) -> Result<Self, RingError> {
         let own = Registration {
             instance,
             state,
-            announcement: MemberAnnouncement::default(),
+            announcement: StatePublishedByMember::default(),
             read_only_since_ms: None,
             tokens: Vec::new(),
             lease: None,
@@ -85,7 +88,7 @@ impl Membership {
             Arc::clone(&running).run().await;
             drop(until_done);
             // Another process has taken over this member id, so there is no lease to renew. Wait instead of returning, because a task that
-            // returns early is reported as failed. Callers learn of the takeover from `wait_until_superseded`.
+            // returns early is reported as failed. Callers learn of the takeover from `wait_until_id_is_taken_over`.
             running.stop.cancelled().await;
         });
         let _stop = registrar.stop.clone().drop_guard();
@@ -93,33 +96,33 @@ impl Membership {
     }
 
     /// Completes when another process has registered under this id. This process must then stop writing and exit.
-    pub async fn wait_until_superseded(&self) {
+    pub async fn wait_until_id_is_taken_over(&self) {
         self.registrar.superseded.cancelled().await;
     }
 
-    /// Returns a token that is cancelled when another process has registered under this id. Unlike [`wait_until_superseded`](Self::wait_until_superseded), it can
+    /// Returns a token that is cancelled when another process has registered under this id. Unlike [`wait_until_id_is_taken_over`](Self::wait_until_id_is_taken_over), it can
     /// be used by tasks that outlive this value.
-    pub fn superseded_token(&self) -> CancellationToken {
+    pub fn token_cancelled_when_superseded(&self) -> CancellationToken {
         self.registrar.superseded.clone()
     }
 
     /// Publishes a new lifecycle state.
     #[boxed]
-    pub async fn set_state(&self, state: State) -> Result<(), RingError> {
+    pub async fn set_state(&self, state: MemberLifecycleState) -> Result<(), RingError> {
         self.registrar.update(|own| own.state = state).await
     }
 
     /// Publishes values that change while this process runs, so that the other members can read them. An example is the newest catalog
     /// format that it has seen. The new announcement replaces the previous one.
     #[boxed]
-    pub async fn announce(&self, announcement: &MemberAnnouncement) -> Result<(), RingError> {
+    pub async fn publish_announcement(&self, announcement: &StatePublishedByMember) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
     }
 
     /// Stops or resumes accepting pushes. Returns the Unix time in milliseconds at which this member became read-only, or `None` if it
     /// accepts pushes. A repeated call does not change that time.
     #[boxed]
-    pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
+    pub async fn set_read_only_and_get_start_ms(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let now = self.registrar.now_ms();
         self.registrar
             .update(|own| {
@@ -164,8 +167,8 @@ struct Registrar {
 #[derive(Debug)]
 struct Registration {
     instance: MemberIdentity,
-    state: State,
-    announcement: MemberAnnouncement,
+    state: MemberLifecycleState,
+    announcement: StatePublishedByMember,
     read_only_since_ms: Option<i64>,
     tokens: Vec<u32>,
     lease: Option<LeaseId>,
@@ -176,7 +179,7 @@ impl Registration {
         &self.instance.id
     }
 
-    fn member(&self, registered_at_ms: i64) -> Member {
+    fn member(&self, registered_at_ms: i64) -> ClusterMemberRecord {
         let MemberIdentity {
             id,
             incarnation,
@@ -191,7 +194,7 @@ impl Registration {
         let tokens = self.tokens.clone();
         let state = self.state;
         let read_only_since_ms = self.read_only_since_ms;
-        Member {
+        ClusterMemberRecord {
             format: MEMBER_FORMAT_VERSION,
             id,
             incarnation,
@@ -216,13 +219,13 @@ impl Registrar {
         self.shared.clock.unix_nanos() / 1_000_000
     }
 
-    async fn view(&self) -> Result<View, StoreError> {
+    async fn view(&self) -> Result<View, MemberStoreError> {
         Ok(View::from(self.store.list().await?))
     }
 
     /// Sleeps between attempts. The pause grows with each attempt and is randomised, so that competing members do not retry in step.
     async fn back_off(&self, round: u32) {
-        let most = Backoff::new(Duration::from_millis(20), LONGEST_BACKOFF).pause_after(round);
+        let most = Backoff::new(Duration::from_millis(20), LONGEST_BACKOFF).pause_after_retries(round);
         self.shared.clock.sleep(jittered(&self.shared.clock, most)).await;
     }
 
@@ -230,7 +233,7 @@ impl Registrar {
         for round in 0.. {
             let mut own = self.own.lock().await;
             match self.register(&mut own, true).await {
-                Err(RingError::Store(error @ StoreError::Unavailable { .. })) => {
+                Err(RingError::Store(error @ MemberStoreError::Unavailable { .. })) => {
                     warn!(%error, "cannot register this process in the ring; retrying");
                 }
                 outcome => return outcome,
@@ -264,24 +267,29 @@ impl Registrar {
             let registered_at_ms = before.map_or_else(|| self.now_ms(), |member| member.registered_at_ms);
             // Compute the next epoch (the version number of the member list). After a data loss, the store's epoch can be lower than the
             // one that this process has seen. Continue above both, so that the epoch never falls.
-            let epoch = view.epoch().max(self.shared.snapshot().epoch()) + 1;
+            let epoch = view.epoch().max(self.shared.snapshot().member_list_version()) + 1;
             let mut writes = vec![
-                KeyWrite::Member(Member { tokens: tokens.clone(), ..own.member(registered_at_ms) }),
-                KeyWrite::Alive(id.clone(), self.alive(own), lease),
-                KeyWrite::DropForget(id.clone()),
-                KeyWrite::Epoch(epoch),
+                MemberStoreWrite::Member(ClusterMemberRecord {
+                    tokens: tokens.clone(),
+                    ..own.member(registered_at_ms)
+                }),
+                MemberStoreWrite::Alive(id.clone(), self.alive(own), lease),
+                MemberStoreWrite::DropForget(id.clone()),
+                MemberStoreWrite::Epoch(epoch),
             ];
             // The first member that registers writes a random id into the store. If other processes later see a different id, they know
             // that the store has lost its data.
             if view.origin.is_none() {
-                writes
-                    .push(KeyWrite::Origin(Ulid::from_parts(self.now_ms().unsigned_abs(), self.shared.clock.random())));
+                writes.push(MemberStoreWrite::Origin(Ulid::from_parts(
+                    self.now_ms().unsigned_abs(),
+                    self.shared.clock.random(),
+                )));
             }
             let guards = vec![
                 RevisionPrecondition::Epoch(view.epoch_revision()),
                 RevisionPrecondition::Member(id.clone(), view.member_revision(&id)),
             ];
-            let transaction = Transaction { guards, writes };
+            let transaction = MemberStoreTransaction { guards, writes };
             if self.store.commit(transaction).await? {
                 own.tokens = tokens;
                 self.shared.presence.begin(epoch, renewed_at);
@@ -303,20 +311,20 @@ impl Registrar {
     /// Chooses this member's tokens (positions on the hash ring). It takes into account the tokens of all members that are on the ring of
     /// one of its roles.
     fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
-        let owning = |role: &&Role| role.uses_hash_ring();
-        let roles: Vec<Role> = own.instance.roles.iter().filter(owning).copied().collect();
+        let owning = |role: &&ClusterRole| role.uses_hash_ring();
+        let roles: Vec<ClusterRole> = own.instance.roles.iter().filter(owning).copied().collect();
         if roles.is_empty() {
             return Vec::new();
         }
         let others = view.members.values().map(|stored| stored.value.as_ref());
-        let others: Vec<&Member> =
+        let others: Vec<&ClusterMemberRecord> =
             others.filter(|member| member.id != *own.id() && roles.iter().any(|role| member.has_role(*role))).collect();
         let count = usize::try_from(self.shared.config.tokens).unwrap_or(usize::MAX);
         choose_ring_tokens(own.id().as_str(), &own.tokens, count, &others)
     }
 
     /// Renews and returns the current lease, or gets a new one if it has expired.
-    async fn ensure_lease(&self, own: &mut Registration) -> Result<LeaseId, StoreError> {
+    async fn ensure_lease(&self, own: &mut Registration) -> Result<LeaseId, MemberStoreError> {
         if let Some(lease) = own.lease
             && self.store.renew(lease).await?
         {
@@ -403,7 +411,7 @@ impl Registrar {
         if stored.value.incarnation != own.instance.incarnation {
             return Err(self.mark_superseded(&id));
         }
-        if view.epoch() < self.shared.snapshot().epoch() {
+        if view.epoch() < self.shared.snapshot().member_list_version() {
             warn!(member = %id, "the member list in etcd went back to an older version, probably because etcd was restored from a backup; registering this process again");
             return self.register(own, false).await;
         }
@@ -413,7 +421,7 @@ impl Registrar {
         self.shared.presence.end();
         let renewed_at = self.shared.now();
         let lease = self.ensure_lease(own).await?;
-        let transaction = Transaction {
+        let transaction = MemberStoreTransaction {
             guards: vec![
                 // Other members may have joined while this process was shown as down. This precondition makes the transaction fail if the
                 // member list has changed since `view` was read. So after a success, `view` certainly includes all those members.
@@ -421,7 +429,7 @@ impl Registrar {
                 RevisionPrecondition::Member(id.clone(), stored.revision),
                 RevisionPrecondition::Alive(id.clone(), view.alive_revision(&id)),
             ],
-            writes: vec![KeyWrite::Alive(id.clone(), self.alive(own), lease)],
+            writes: vec![MemberStoreWrite::Alive(id.clone(), self.alive(own), lease)],
         };
         if self.store.commit(transaction).await? {
             self.shared.presence.begin(view.epoch(), renewed_at);
@@ -447,7 +455,11 @@ impl Registrar {
                 return Ok(());
             }
             let guards = vec![RevisionPrecondition::Member(id, stored.revision)];
-            if self.store.commit(Transaction { guards, writes: vec![KeyWrite::Member(member)] }).await? {
+            if self
+                .store
+                .commit(MemberStoreTransaction { guards, writes: vec![MemberStoreWrite::Member(member)] })
+                .await?
+            {
                 return Ok(());
             }
             self.back_off(round).await;
@@ -470,7 +482,7 @@ impl Registrar {
             if stored.value.incarnation != own.instance.incarnation {
                 return Ok(());
             }
-            if self.store.commit(removal_transaction(&view, &id, self.shared.snapshot().epoch())).await? {
+            if self.store.commit(removal_transaction(&view, &id, self.shared.snapshot().member_list_version())).await? {
                 info!(member = %id, "left the ring");
                 return Ok(());
             }
@@ -485,14 +497,14 @@ impl Registrar {
     async fn restore(&self) {
         let Some(member) = self.shared.remembered().into_iter().next() else { return };
         let view = self.shared.view();
-        let transaction = Transaction {
+        let transaction = MemberStoreTransaction {
             guards: vec![
                 RevisionPrecondition::Epoch(view.epoch_revision()),
                 RevisionPrecondition::Member(member.id.clone(), 0),
             ],
             writes: vec![
-                KeyWrite::Member(Member::clone(&member)),
-                KeyWrite::Epoch(view.epoch().max(self.shared.snapshot().epoch()) + 1),
+                MemberStoreWrite::Member(ClusterMemberRecord::clone(&member)),
+                MemberStoreWrite::Epoch(view.epoch().max(self.shared.snapshot().member_list_version()) + 1),
             ],
         };
         match self.store.commit(transaction).await {
@@ -514,7 +526,11 @@ impl Registrar {
         let view = self.shared.view();
         let gone = lost.iter().filter(|member| member.log_url.is_none() && view.members.contains_key(&member.id));
         for member in gone {
-            match self.store.commit(removal_transaction(&view, &member.id, self.shared.snapshot().epoch())).await {
+            match self
+                .store
+                .commit(removal_transaction(&view, &member.id, self.shared.snapshot().member_list_version()))
+                .await
+            {
                 Ok(true) => {
                     info!(member = %member.id, "removed a member from the ring because it was down for longer than ring.forget-after")
                 }
@@ -530,18 +546,18 @@ impl Registrar {
 
 /// Builds a transaction that removes a member from the ring. The transaction fails if the member has registered again or has come back to
 /// life since `view` was read.
-pub(crate) fn removal_transaction(view: &View, id: &MemberId, epoch_seen: u64) -> Transaction {
-    Transaction {
+pub(crate) fn removal_transaction(view: &View, id: &MemberId, epoch_seen: u64) -> MemberStoreTransaction {
+    MemberStoreTransaction {
         guards: vec![
             RevisionPrecondition::Epoch(view.epoch_revision()),
             RevisionPrecondition::Member(id.clone(), view.member_revision(id)),
             RevisionPrecondition::Alive(id.clone(), view.alive_revision(id)),
         ],
         writes: vec![
-            KeyWrite::DropMember(id.clone()),
-            KeyWrite::DropAlive(id.clone()),
-            KeyWrite::DropForget(id.clone()),
-            KeyWrite::Epoch(view.epoch().max(epoch_seen) + 1),
+            MemberStoreWrite::DropMember(id.clone()),
+            MemberStoreWrite::DropAlive(id.clone()),
+            MemberStoreWrite::DropForget(id.clone()),
+            MemberStoreWrite::Epoch(view.epoch().max(epoch_seen) + 1),
         ],
     }
 }

@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use ulid::Ulid;
 
-use crate::error::StoreError;
-use crate::member::{LivenessRecord, Member, MemberId};
+use crate::error::MemberStoreError;
+use crate::member::{ClusterMemberRecord, LivenessRecord, MemberId};
 use crate::store::{
-    ChangeBatch, ChangeBatchStream, KeyChange, KeyListing, KeyWrite, LeaseId, MemberStore, Revision,
-    RevisionPrecondition, Transaction, VersionedValue,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreListing,
+    MemberStoreRevision, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
 
 /// The number of transactions kept so that a watch can start at an earlier revision. Older ones are dropped, as in a compaction of etcd.
@@ -23,7 +23,7 @@ const HISTORY_MAX: usize = 1024;
 /// An in-memory [`MemberStore`]; clones share the keys. Leases do not expire with time, because the store lives in the same process as its
 /// members.
 #[derive(Clone, Debug)]
-pub struct MemoryStore {
+pub struct InMemoryMemberStore {
     keys: Arc<Mutex<Keys>>,
     /// Wakes the watch streams whenever a key changes. The number in the channel has no meaning.
     changed: watch::Sender<u64>,
@@ -31,35 +31,35 @@ pub struct MemoryStore {
 
 #[derive(Debug, Default)]
 struct Keys {
-    revision: Revision,
-    members: BTreeMap<MemberId, VersionedValue<Arc<Member>>>,
-    alive: BTreeMap<MemberId, (VersionedValue<LivenessRecord>, LeaseId)>,
+    revision: MemberStoreRevision,
+    members: BTreeMap<MemberId, ValueWithRevision<Arc<ClusterMemberRecord>>>,
+    alive: BTreeMap<MemberId, (ValueWithRevision<LivenessRecord>, LeaseId)>,
     forget: BTreeSet<MemberId>,
-    epoch: Option<VersionedValue<u64>>,
-    origin: Option<VersionedValue<Ulid>>,
+    epoch: Option<ValueWithRevision<u64>>,
+    origin: Option<ValueWithRevision<Ulid>>,
     leases: BTreeSet<LeaseId>,
     leases_granted: LeaseId,
-    history: VecDeque<ChangeBatch>,
-    compacted: Revision,
+    history: VecDeque<MemberStoreChangeBatch>,
+    compacted: MemberStoreRevision,
     down: bool,
     /// Incremented to end all current watches.
     generation: u64,
 }
 
-impl Default for MemoryStore {
+impl Default for InMemoryMemberStore {
     fn default() -> Self {
         Self { keys: Arc::default(), changed: watch::Sender::new(0) }
     }
 }
 
-impl MemoryStore {
+impl InMemoryMemberStore {
     /// Creates an empty store.
     pub fn new() -> Self {
         Self::default()
     }
 
     /// Injects an outage: all watches end, and all calls fail until `down` is reset.
-    pub fn set_down(&self, down: bool) {
+    pub fn simulate_outage(&self, down: bool) {
         self.edit(|keys| {
             keys.down = down;
             keys.generation += 1;
@@ -80,14 +80,14 @@ impl MemoryStore {
     }
 
     /// Injects a fault: all keys and the revision are lost, as if the disk had failed.
-    pub fn wipe(&self) {
+    pub fn simulate_loss_of_all_keys(&self) {
         self.edit(|keys| {
             *keys = Keys { generation: keys.generation + 1, leases_granted: keys.leases_granted, ..Keys::default() }
         });
     }
 
     /// Injects a compaction: earlier revisions can no longer be watched.
-    pub fn compact(&self) {
+    pub fn discard_revision_history(&self) {
         self.edit(|keys| {
             keys.history.clear();
             keys.compacted = keys.revision;
@@ -100,9 +100,9 @@ impl MemoryStore {
         outcome
     }
 
-    fn edit_if_up<T>(&self, action: &'static str, edit: impl FnOnce(&mut Keys) -> T) -> Result<T, StoreError> {
+    fn edit_if_up<T>(&self, action: &'static str, edit: impl FnOnce(&mut Keys) -> T) -> Result<T, MemberStoreError> {
         if self.keys.lock().down {
-            return Err(StoreError::Unavailable {
+            return Err(MemberStoreError::Unavailable {
                 action,
                 message: "the in-memory member store is simulating an outage".to_owned(),
             });
@@ -126,9 +126,8 @@ impl Keys {
         }
     }
 
-    fn commit(&mut self, transaction: Transaction) -> bool {
-        let alive_under_no_lease =
-            |write: &KeyWrite| matches!(write, KeyWrite::Alive(_, _, lease) if !self.leases.contains(lease));
+    fn commit(&mut self, transaction: MemberStoreTransaction) -> bool {
+        let alive_under_no_lease = |write: &MemberStoreWrite| matches!(write, MemberStoreWrite::Alive(_, _, lease) if !self.leases.contains(lease));
         if !transaction.guards.iter().all(|guard| self.holds(guard))
             || transaction.writes.iter().any(alive_under_no_lease)
         {
@@ -140,52 +139,52 @@ impl Keys {
         true
     }
 
-    fn record_batch(&mut self, changes: Vec<KeyChange>) {
-        self.history.push_back(ChangeBatch { revision: self.revision, changes });
+    fn record_batch(&mut self, changes: Vec<MemberStoreKeyChange>) {
+        self.history.push_back(MemberStoreChangeBatch { revision: self.revision, changes });
         if self.history.len() > HISTORY_MAX {
             self.compacted = self.history.pop_front().map_or(self.compacted, |batch| batch.revision);
         }
     }
 
-    fn write(&mut self, write: KeyWrite) -> KeyChange {
+    fn write(&mut self, write: MemberStoreWrite) -> MemberStoreKeyChange {
         let revision = self.revision;
         match write {
-            KeyWrite::Member(member) => {
+            MemberStoreWrite::Member(member) => {
                 let id = member.id.clone();
-                let stored = VersionedValue { value: Arc::new(member), revision };
+                let stored = ValueWithRevision { value: Arc::new(member), revision };
                 self.members.insert(id.clone(), stored.clone());
-                KeyChange::Member(id, Some(stored))
+                MemberStoreKeyChange::Member(id, Some(stored))
             }
-            KeyWrite::DropMember(id) => {
+            MemberStoreWrite::DropMember(id) => {
                 self.members.remove(&id);
-                KeyChange::Member(id, None)
+                MemberStoreKeyChange::Member(id, None)
             }
-            KeyWrite::Alive(id, alive, lease) => {
-                let stored = VersionedValue { value: alive, revision };
+            MemberStoreWrite::Alive(id, alive, lease) => {
+                let stored = ValueWithRevision { value: alive, revision };
                 self.alive.insert(id.clone(), (stored.clone(), lease));
-                KeyChange::Alive(id, Some(stored))
+                MemberStoreKeyChange::Alive(id, Some(stored))
             }
-            KeyWrite::DropAlive(id) => {
+            MemberStoreWrite::DropAlive(id) => {
                 self.alive.remove(&id);
-                KeyChange::Alive(id, None)
+                MemberStoreKeyChange::Alive(id, None)
             }
-            KeyWrite::Forget(id) => {
+            MemberStoreWrite::Forget(id) => {
                 self.forget.insert(id.clone());
-                KeyChange::Forget(id, true)
+                MemberStoreKeyChange::Forget(id, true)
             }
-            KeyWrite::DropForget(id) => {
+            MemberStoreWrite::DropForget(id) => {
                 self.forget.remove(&id);
-                KeyChange::Forget(id, false)
+                MemberStoreKeyChange::Forget(id, false)
             }
-            KeyWrite::Epoch(epoch) => {
-                let stored = VersionedValue { value: epoch, revision };
+            MemberStoreWrite::Epoch(epoch) => {
+                let stored = ValueWithRevision { value: epoch, revision };
                 self.epoch = Some(stored.clone());
-                KeyChange::Epoch(Some(stored))
+                MemberStoreKeyChange::Epoch(Some(stored))
             }
-            KeyWrite::Origin(origin) => {
-                let stored = VersionedValue { value: origin, revision };
+            MemberStoreWrite::Origin(origin) => {
+                let stored = ValueWithRevision { value: origin, revision };
                 self.origin = Some(stored.clone());
-                KeyChange::Origin(Some(stored))
+                MemberStoreKeyChange::Origin(Some(stored))
             }
         }
     }
@@ -198,42 +197,48 @@ impl Keys {
             return;
         }
         self.revision += 1;
-        let changes = gone.into_iter().map(|id| self.write(KeyWrite::DropAlive(id))).collect();
+        let changes = gone.into_iter().map(|id| self.write(MemberStoreWrite::DropAlive(id))).collect();
         self.record_batch(changes);
     }
 
-    fn listing(&self) -> KeyListing {
-        let members = self.members.iter().map(|(id, stored)| KeyChange::Member(id.clone(), Some(stored.clone())));
-        let alive = self.alive.iter().map(|(id, (stored, _))| KeyChange::Alive(id.clone(), Some(stored.clone())));
-        let forget = self.forget.iter().map(|id| KeyChange::Forget(id.clone(), true));
-        let epoch = self.epoch.clone().map(|stored| KeyChange::Epoch(Some(stored)));
-        let origin = self.origin.clone().map(|stored| KeyChange::Origin(Some(stored)));
+    fn listing(&self) -> MemberStoreListing {
+        let members =
+            self.members.iter().map(|(id, stored)| MemberStoreKeyChange::Member(id.clone(), Some(stored.clone())));
+        let alive =
+            self.alive.iter().map(|(id, (stored, _))| MemberStoreKeyChange::Alive(id.clone(), Some(stored.clone())));
+        let forget = self.forget.iter().map(|id| MemberStoreKeyChange::Forget(id.clone(), true));
+        let epoch = self.epoch.clone().map(|stored| MemberStoreKeyChange::Epoch(Some(stored)));
+        let origin = self.origin.clone().map(|stored| MemberStoreKeyChange::Origin(Some(stored)));
         let keys = members.chain(alive).chain(forget).chain(epoch).chain(origin).collect();
-        KeyListing { revision: self.revision, keys }
+        MemberStoreListing { revision: self.revision, keys }
     }
 
     /// Returns the changes of the first transaction after revision `after`, if there is one.
-    fn next(&self, after: Revision, generation: u64) -> Result<Option<ChangeBatch>, StoreError> {
+    fn next(
+        &self,
+        after: MemberStoreRevision,
+        generation: u64,
+    ) -> Result<Option<MemberStoreChangeBatch>, MemberStoreError> {
         if self.down || self.generation != generation {
-            return Err(StoreError::Unavailable {
+            return Err(MemberStoreError::Unavailable {
                 action: "watch",
                 message: "the in-memory member store ended the watch".to_owned(),
             });
         }
         if after < self.compacted {
-            return Err(StoreError::Compacted { after });
+            return Err(MemberStoreError::Compacted { after });
         }
         Ok(self.history.iter().find(|batch| batch.revision > after).cloned())
     }
 }
 
 #[async_trait]
-impl MemberStore for MemoryStore {
-    async fn list(&self) -> Result<KeyListing, StoreError> {
+impl MemberStore for InMemoryMemberStore {
+    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError> {
         self.edit_if_up("list members", |keys| keys.listing())
     }
 
-    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError> {
+    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {
         let generation = self.edit_if_up("watch", |keys| keys.generation)?;
         let keys = Arc::clone(&self.keys);
         let changed = self.changed.subscribe();
@@ -254,7 +259,7 @@ impl MemberStore for MemoryStore {
         Ok(stream.boxed())
     }
 
-    async fn grant(&self, _ttl: Duration) -> Result<LeaseId, StoreError> {
+    async fn grant(&self, _ttl: Duration) -> Result<LeaseId, MemberStoreError> {
         self.edit_if_up("grant a lease", |keys| {
             keys.leases_granted += 1;
             keys.leases.insert(keys.leases_granted);
@@ -262,15 +267,15 @@ impl MemberStore for MemoryStore {
         })
     }
 
-    async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
+    async fn renew(&self, lease: LeaseId) -> Result<bool, MemberStoreError> {
         self.edit_if_up("renew the lease", |keys| keys.leases.contains(&lease))
     }
 
-    async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError> {
+    async fn revoke(&self, lease: LeaseId) -> Result<(), MemberStoreError> {
         self.edit_if_up("revoke the lease", |keys| keys.drop_lease(lease))
     }
 
-    async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError> {
+    async fn commit(&self, transaction: MemberStoreTransaction) -> Result<bool, MemberStoreError> {
         // Let other transactions overtake this one, as they could over a network.
         tokio::task::yield_now().await;
         self.edit_if_up("commit", |keys| keys.commit(transaction))

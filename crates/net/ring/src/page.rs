@@ -9,13 +9,13 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_model::ErrorCode;
 use flamelake_model::HasErrorCode as _;
-use flamelake_wire::cluster::{ForgetForm, MemberReport, RingReport};
+use flamelake_wire::cluster::{ClusterMemberReport, RemoveClusterMemberForm, RingReport};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
 use crate::error::RingError;
-use crate::member::{MemberId, Role};
-use crate::ring::{ForgetOutcome, RingHandle};
+use crate::member::{ClusterRole, MemberId};
+use crate::ring::{ForgetMemberOutcome, RingHandle};
 
 /// The content security policy. The page has inline styles and a form, but no scripts.
 const POLICY: &str =
@@ -32,7 +32,7 @@ pub fn ring_admin_routes(ring: RingHandle) -> Router {
 pub fn build_ring_report(ring: &RingHandle) -> RingReport {
     let snapshot = ring.snapshot();
     let mut shares: BTreeMap<&MemberId, BTreeMap<String, f64>> = BTreeMap::new();
-    let owned = Role::ALL.map(|role| (role, snapshot.ring_fraction_by_member(role)));
+    let owned = ClusterRole::ALL.map(|role| (role, snapshot.ring_fraction_by_member(role)));
     for (role, members) in &owned {
         for (member, share) in members {
             shares.entry(&member.id).or_default().insert(role.name().to_owned(), *share);
@@ -40,7 +40,7 @@ pub fn build_ring_report(ring: &RingHandle) -> RingReport {
     }
     let members = snapshot.members().iter().map(|seen| {
         let member = &seen.member;
-        MemberReport {
+        ClusterMemberReport {
             id: member.id.to_string(),
             roles: member.roles.iter().map(|role| role.name().to_owned()).collect(),
             address: member.address.clone(),
@@ -60,7 +60,7 @@ pub fn build_ring_report(ring: &RingHandle) -> RingReport {
         }
     });
     let now_ms = ring.shared.clock.unix_nanos() / 1_000_000;
-    RingReport { epoch: snapshot.epoch(), now_ms, members: members.collect() }
+    RingReport { epoch: snapshot.member_list_version(), now_ms, members: members.collect() }
 }
 
 #[derive(Deserialize)]
@@ -79,7 +79,11 @@ async fn show(State(ring): State<RingHandle>, Query(format): Query<Format>, head
     }
 }
 
-async fn forget(State(ring): State<RingHandle>, headers: HeaderMap, Form(form): Form<ForgetForm>) -> Response {
+async fn forget(
+    State(ring): State<RingHandle>,
+    headers: HeaderMap,
+    Form(form): Form<RemoveClusterMemberForm>,
+) -> Response {
     let outcome = match MemberId::parse(&form.id) {
         Ok(id) => ring.forget_dead_member(&id, form.accept_loss).await,
         Err(message) => return (StatusCode::BAD_REQUEST, message + "\n").into_response(),
@@ -87,13 +91,13 @@ async fn forget(State(ring): State<RingHandle>, headers: HeaderMap, Form(form): 
     let from_page = headers.get(header::ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"));
     match outcome {
         Ok(_) if from_page => Redirect::to("../ring").into_response(),
-        Ok(ForgetOutcome::Removed) => (StatusCode::OK, "removed\n").into_response(),
-        Ok(ForgetOutcome::Marked) => (
+        Ok(ForgetMemberOutcome::Removed) => (StatusCode::OK, "removed\n").into_response(),
+        Ok(ForgetMemberOutcome::Marked) => (
             StatusCode::ACCEPTED,
             "marked: another ingester will recover the member's log and then remove the member\n",
         )
             .into_response(),
-        Ok(ForgetOutcome::RemovedWithItsLog) => {
+        Ok(ForgetMemberOutcome::RemovedWithItsLog) => {
             (StatusCode::OK, format!("removed {}: {LOST}\n", form.id)).into_response()
         }
         Err(error) => (status(&error), format!("{error}\n")).into_response(),

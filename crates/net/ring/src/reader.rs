@@ -9,9 +9,9 @@ use futures::StreamExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::error::StoreError;
+use crate::error::MemberStoreError;
 use crate::shared::Shared;
-use crate::store::{ChangeBatch, ChangeBatchStream, MemberStore};
+use crate::store::{MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream};
 use crate::view::View;
 
 const FIRST_WAIT: Duration = Duration::from_millis(100);
@@ -26,7 +26,7 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// Lists the store's keys and starts watching them. Before it returns, it hands the listed members to the rest of the process.
-    pub(crate) async fn begin(&self) -> Result<(View, ChangeBatchStream), StoreError> {
+    pub(crate) async fn begin(&self) -> Result<(View, MemberStoreChangeStream), MemberStoreError> {
         let listing = self.store.list().await?;
         let revision = listing.revision;
         let view = View::from(listing);
@@ -37,11 +37,11 @@ impl Reader {
     }
 
     /// Retries [`begin`](Self::begin) for as long as the store is unavailable. Fails only on errors that waiting cannot fix.
-    pub(crate) async fn begin_with_retries(&self) -> Result<(View, ChangeBatchStream), StoreError> {
+    pub(crate) async fn begin_with_retries(&self) -> Result<(View, MemberStoreChangeStream), MemberStoreError> {
         let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         loop {
             match self.begin().await {
-                Err(error @ StoreError::Unavailable { .. }) => {
+                Err(error @ MemberStoreError::Unavailable { .. }) => {
                     warn!(%error, "the members of the cluster cannot be read yet; trying again");
                 }
                 Ok(begun) => return Ok(begun),
@@ -52,7 +52,7 @@ impl Reader {
     }
 
     /// Applies the store's changes to the local member list until `stop` is cancelled.
-    pub(crate) async fn run(self, begun: (View, ChangeBatchStream)) {
+    pub(crate) async fn run(self, begun: (View, MemberStoreChangeStream)) {
         let (mut view, mut changes) = begun;
         loop {
             let error = tokio::select! {
@@ -63,7 +63,7 @@ impl Reader {
             self.shared.metrics.connected.set(0);
             // A compaction in etcd is routine, so it is logged at level info.
             match &error {
-                StoreError::Compacted { .. } => {
+                MemberStoreError::Compacted { .. } => {
                     info!(%error, "restarting the watch of the member list after a compaction in etcd")
                 }
                 _ => {
@@ -79,7 +79,7 @@ impl Reader {
     }
 
     /// Applies changes until the watch ends, and returns the reason.
-    async fn follow(&self, view: &mut View, changes: &mut ChangeBatchStream) -> StoreError {
+    async fn follow(&self, view: &mut View, changes: &mut MemberStoreChangeStream) -> MemberStoreError {
         // An implausible member list, such as one in which most members have vanished, is not used at once. `held` is the time left until
         // it is used anyway.
         let mut held = self.shared.retry_held_view();
@@ -97,7 +97,7 @@ impl Reader {
                     Some(Err(error)) => return error,
                     None => {
                         let message = "etcd closed the watch stream".to_owned();
-                        return StoreError::Unavailable { action: "watch members", message };
+                        return MemberStoreError::Unavailable { action: "watch members", message };
                     }
                 },
                 () = next => held = self.shared.retry_held_view(),
@@ -105,12 +105,12 @@ impl Reader {
         }
     }
 
-    fn apply(&self, view: &mut View, batch: ChangeBatch) -> Option<Duration> {
+    fn apply(&self, view: &mut View, batch: MemberStoreChangeBatch) -> Option<Duration> {
         batch.changes.into_iter().for_each(|change| view.apply(change));
         self.shared.publish(view.clone())
     }
 
-    async fn reconnect(&self) -> (View, ChangeBatchStream) {
+    async fn reconnect(&self) -> (View, MemberStoreChangeStream) {
         let mut backoff = Backoff::new(FIRST_WAIT, LONGEST_WAIT);
         let mut failures = 0_u32;
         loop {

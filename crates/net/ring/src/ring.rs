@@ -13,13 +13,13 @@ use tracing::{info, warn};
 use crate::config::RingConfig;
 use crate::error::RingError;
 use crate::etcd::open_member_store;
-use crate::member::{Member, MemberId, RING_TOKENS_PER_MEMBER_MAX, State};
+use crate::member::{ClusterMemberRecord, MemberId, MemberLifecycleState, RING_TOKENS_PER_MEMBER_MAX};
 use crate::membership::{MemberIdentity, Membership, removal_transaction};
 use crate::metrics::Metrics;
 use crate::reader::Reader;
 use crate::shared::Shared;
 use crate::snapshot::RingSnapshot;
-use crate::store::{KeyWrite, MemberStore, Transaction};
+use crate::store::{MemberStore, MemberStoreTransaction, MemberStoreWrite};
 use crate::view::View;
 
 /// The dependencies of a [`Ring`].
@@ -46,12 +46,12 @@ impl Ring {
     #[boxed]
     pub async fn open(config: RingConfig, deps: RingDeps) -> Result<Self, RingError> {
         let store = open_member_store(&config, &deps.clock)?;
-        Self::with_store(store, config, deps).await
+        Self::open_with_member_store(store, config, deps).await
     }
 
     /// Like [`open`](Self::open), with a store that the caller supplies.
     #[boxed]
-    pub async fn with_store(
+    pub async fn open_with_member_store(
         store: Arc<dyn MemberStore>,
         config: RingConfig,
         deps: RingDeps,
@@ -73,7 +73,7 @@ impl Ring {
 
     /// Registers this process. It takes over an older registration with the same id, including its tokens (positions on the hash ring).
     #[boxed]
-    pub async fn join(&self, identity: MemberIdentity, state: State) -> Result<Membership, RingError> {
+    pub async fn join(&self, identity: MemberIdentity, state: MemberLifecycleState) -> Result<Membership, RingError> {
         let shared = Arc::clone(&self.handle.shared);
         let store = Arc::clone(&self.handle.store);
         Membership::join(shared, store, identity, state).await
@@ -133,13 +133,13 @@ impl RingHandle {
     /// - This process is not registered.
     /// - Its lease may have expired.
     /// - It keeps using an older list, because the newest one is implausible.
-    pub fn snapshot_if_complete(&self) -> Option<Arc<RingSnapshot>> {
+    pub fn snapshot_if_no_member_is_missing(&self) -> Option<Arc<RingSnapshot>> {
         self.shared.complete_snapshot()
     }
 
     /// Returns the version number of the current member list. It rises whenever a member registers or is removed.
-    pub fn epoch(&self) -> u64 {
-        self.snapshot().epoch()
+    pub fn member_list_version(&self) -> u64 {
+        self.snapshot().member_list_version()
     }
 
     /// Waits for a snapshot that satisfies the predicate, and returns it. The caller must apply a timeout.
@@ -159,12 +159,12 @@ impl RingHandle {
 
     /// Completes if a bug has ended one of the background tasks, which watch the member list and keep this process registered.
     pub async fn wait_for_task_failure(&self) -> SupervisorError {
-        self.shared.tasks.failed().await
+        self.shared.tasks.wait_for_first_failure().await
     }
 
     /// Returns the members that have been down for `ring.forget-after`, or that an operator has marked for recovery. Another ingester may
     /// now recover their write-ahead logs. The result includes members that have no log.
-    pub fn lost_members(&self) -> Vec<Arc<Member>> {
+    pub fn members_due_for_recovery_or_removal(&self) -> Vec<Arc<ClusterMemberRecord>> {
         self.shared.lost()
     }
 
@@ -178,7 +178,7 @@ impl RingHandle {
     /// # Errors
     /// Fails if the member is unknown or alive, if `accept_loss` is required and not set, or if the store is unavailable.
     #[boxed]
-    pub async fn forget_dead_member(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetOutcome, RingError> {
+    pub async fn forget_dead_member(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetMemberOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| {
             RingError::NotFound(format!("no member of the cluster has the id {id}: `flamelake ring` lists the members"))
@@ -189,7 +189,7 @@ impl RingHandle {
                 "cannot remove the cluster member {id} because it is still alive: stop it, or wait until its lease has expired"
             )));
         }
-        if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.log_is_shared()) {
+        if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.is_log_recoverable_by_others()) {
             return if accept_loss {
                 self.abandon_log(&view, id, log_url).await
             } else {
@@ -198,17 +198,20 @@ impl RingHandle {
         }
         if member.log_url.is_some() {
             let guards = vec![crate::store::RevisionPrecondition::Member(id.clone(), view.member_revision(id))];
-            let marked = self.store.commit(Transaction { guards, writes: vec![KeyWrite::Forget(id.clone())] }).await?;
-            return audit_forget(marked, id, ForgetOutcome::Marked);
+            let marked = self
+                .store
+                .commit(MemberStoreTransaction { guards, writes: vec![MemberStoreWrite::Forget(id.clone())] })
+                .await?;
+            return audit_forget(marked, id, ForgetMemberOutcome::Marked);
         }
-        let removed = self.store.commit(removal_transaction(&view, id, self.epoch())).await?;
-        audit_forget(removed, id, ForgetOutcome::Removed)
+        let removed = self.store.commit(removal_transaction(&view, id, self.member_list_version())).await?;
+        audit_forget(removed, id, ForgetMemberOutcome::Removed)
     }
 
     /// Removes a member whose write-ahead log no other ingester can recover. It logs a warning, which serves as the audit record that the
     /// operator accepted the data loss.
-    async fn abandon_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<ForgetOutcome, RingError> {
-        if !self.store.commit(removal_transaction(view, id, self.epoch())).await? {
+    async fn abandon_log(&self, view: &View, id: &MemberId, log_url: &str) -> Result<ForgetMemberOutcome, RingError> {
+        if !self.store.commit(removal_transaction(view, id, self.member_list_version())).await? {
             return Err(RingError::Contended);
         }
         self.shared.metrics.logs_given_up_total.inc();
@@ -218,24 +221,28 @@ impl RingHandle {
             log_url,
             "an operator gave up a log on a lost disk: acknowledged profiles that were not yet in blocks are lost"
         );
-        Ok(ForgetOutcome::RemovedWithItsLog)
+        Ok(ForgetMemberOutcome::RemovedWithItsLog)
     }
 
     /// Removes a member whose log has been recovered. Returns `false` if the member has registered again or is alive, or if the ring has
     /// changed. The caller should then check again.
     #[boxed]
-    pub async fn remove_recovered(&self, member: &Member) -> Result<bool, RingError> {
+    pub async fn try_remove_recovered_member(&self, member: &ClusterMemberRecord) -> Result<bool, RingError> {
         let view = View::from(self.store.list().await?);
         let same = view.members.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation);
         if !same || view.is_healthy(member) {
             return Ok(false);
         }
-        Ok(self.store.commit(removal_transaction(&view, &member.id, self.epoch())).await?)
+        Ok(self.store.commit(removal_transaction(&view, &member.id, self.member_list_version())).await?)
     }
 }
 
 /// Writes the audit record of the operator's action, or reports a conflict if the transaction did not commit.
-fn audit_forget(committed: bool, member: &MemberId, what: ForgetOutcome) -> Result<ForgetOutcome, RingError> {
+fn audit_forget(
+    committed: bool,
+    member: &MemberId,
+    what: ForgetMemberOutcome,
+) -> Result<ForgetMemberOutcome, RingError> {
     if !committed {
         return Err(RingError::Contended);
     }
@@ -253,7 +260,7 @@ fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
 
 /// The outcome of [`RingHandle::forget_dead_member`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ForgetOutcome {
+pub enum ForgetMemberOutcome {
     /// The member was removed.
     Removed,
     /// Another ingester will recover the member's write-ahead log and then remove the member.

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use ulid::Ulid;
 
 use crate::config::RingConfig;
-use crate::member::{Member, MemberId};
+use crate::member::{ClusterMemberRecord, MemberId};
 use crate::metrics::Metrics;
 use crate::presence::LivenessTracker;
 use crate::snapshot::{MemberStatus, RingSnapshot};
@@ -51,7 +51,7 @@ struct ReaderState {
     origin: Option<Ulid>,
     /// Members that have a write-ahead log and never left the cluster, but are missing because the store lost data. Queries must still
     /// include their rows.
-    remembered: BTreeMap<MemberId, Arc<Member>>,
+    remembered: BTreeMap<MemberId, Arc<ClusterMemberRecord>>,
 }
 
 impl ReaderState {
@@ -60,7 +60,7 @@ impl ReaderState {
     fn remember(&mut self, before: &RingSnapshot) {
         let origin = self.view.origin.as_ref().map(|stored| stored.value);
         let is_another = self.origin.is_some() && origin != self.origin;
-        if is_another || self.view.epoch() < before.epoch() {
+        if is_another || self.view.epoch() < before.member_list_version() {
             let with_log = before.members().iter().filter(|seen| seen.member.log_url.is_some());
             self.remembered.extend(with_log.map(|seen| (seen.member.id.clone(), Arc::clone(&seen.member))));
         }
@@ -102,8 +102,11 @@ impl Shared {
         let snapshot = self.snapshot();
         let is_healthy =
             state.own.as_ref().is_some_and(|(id, incarnation)| is_registered(&state.view, id, *incarnation));
-        let is_vouched_for =
-            self.presence.guarantees_complete_snapshot(snapshot.epoch(), self.config.lease_ttl, &self.clock);
+        let is_vouched_for = self.presence.guarantees_complete_snapshot(
+            snapshot.member_list_version(),
+            self.config.lease_ttl,
+            &self.clock,
+        );
         (is_healthy && is_vouched_for && state.held_since.is_none()).then_some(snapshot)
     }
 
@@ -117,7 +120,7 @@ impl Shared {
     }
 
     /// Returns the other members whose registrations have vanished because the member store (etcd) lost its data.
-    pub(crate) fn remembered(&self) -> Vec<Arc<Member>> {
+    pub(crate) fn remembered(&self) -> Vec<Arc<ClusterMemberRecord>> {
         let state = self.state.lock();
         let own = state.own.as_ref().map(|(id, _)| id);
         state.remembered.values().filter(|member| own != Some(&member.id)).cloned().collect()
@@ -177,7 +180,7 @@ impl Shared {
     }
 
     fn accept(&self, state: &mut ReaderState, before: &RingSnapshot, now: Duration) {
-        let next = state.view.snapshot(before.epoch(), state.remembered.values());
+        let next = state.view.snapshot(before.member_list_version(), state.remembered.values());
         let unhealthy = next.members().iter().filter(|seen| !seen.healthy);
         let since = |seen: &MemberStatus| {
             let id = &seen.member.id;
@@ -190,20 +193,22 @@ impl Shared {
         let healthy = next.members().iter().filter(|seen| seen.healthy).count();
         self.metrics.members.set(members as i64);
         self.metrics.members_healthy.set(healthy as i64);
-        self.metrics.epoch.set(i64::try_from(next.epoch()).unwrap_or(i64::MAX));
+        self.metrics.epoch.set(i64::try_from(next.member_list_version()).unwrap_or(i64::MAX));
         // Do not wake the subscribers if nothing has changed for them.
-        if next.epoch() == before.epoch() && next.members() == before.members() {
+        if next.member_list_version() == before.member_list_version() && next.members() == before.members() {
             return;
         }
-        if next.epoch() != before.epoch() || healthy != before.members().iter().filter(|seen| seen.healthy).count() {
-            info!(epoch = next.epoch(), members, healthy, "the ring changed");
+        if next.member_list_version() != before.member_list_version()
+            || healthy != before.members().iter().filter(|seen| seen.healthy).count()
+        {
+            info!(epoch = next.member_list_version(), members, healthy, "the ring changed");
         }
         self.snapshot.store(Arc::new(next));
         self.changed.send_modify(|count| *count = count.wrapping_add(1));
     }
 
     /// Members that have been down for `ring.forget-after` or that an operator has marked for recovery.
-    pub(crate) fn lost(&self) -> Vec<Arc<Member>> {
+    pub(crate) fn lost(&self) -> Vec<Arc<ClusterMemberRecord>> {
         let now = self.clock.monotonic();
         let state = self.state.lock();
         let snapshot = self.snapshot.load();

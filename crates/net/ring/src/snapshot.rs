@@ -5,15 +5,15 @@ use std::sync::Arc;
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
-use crate::key::RingHash;
-use crate::member::{Member, MemberId, Role, State};
+use crate::key::HashRingPosition;
+use crate::member::{ClusterMemberRecord, ClusterRole, MemberId, MemberLifecycleState};
 use crate::token_ring::TokenRing;
 
 /// A member's registration together with its current status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
     /// The data that the member has registered, such as its id, address and roles.
-    pub member: Arc<Member>,
+    pub member: Arc<ClusterMemberRecord>,
     /// Whether the member holds a valid lease.
     pub healthy: bool,
     /// Whether an operator has requested that another ingester recover this member's write-ahead log at once.
@@ -24,18 +24,18 @@ pub struct MemberStatus {
 
 impl MemberStatus {
     /// Creates the status of a member. [`RingSnapshot::new`] later determines whether the member can read the storage format.
-    pub fn new(member: Arc<Member>, healthy: bool, is_recovery_requested: bool) -> Self {
+    pub fn new(member: Arc<ClusterMemberRecord>, healthy: bool, is_recovery_requested: bool) -> Self {
         Self { member, healthy, forget: is_recovery_requested, is_outdated: false }
     }
 
     /// Whether the member can be given work: it is alive and `ACTIVE`, and can read the storage format.
-    pub fn is_usable(&self) -> bool {
-        self.healthy && self.member.state == State::Active && !self.is_outdated
+    pub fn can_be_given_work(&self) -> bool {
+        self.healthy && self.member.state == MemberLifecycleState::Active && !self.is_outdated
     }
 
     /// Whether the member accepts new profiles.
-    pub fn takes_writes(&self) -> bool {
-        self.is_usable() && self.member.read_only_since_ms.is_none()
+    pub fn accepts_pushes(&self) -> bool {
+        self.can_be_given_work() && self.member.read_only_since_ms.is_none()
     }
 }
 
@@ -66,12 +66,13 @@ impl RingSnapshot {
         let stored = members.iter().filter_map(|seen| seen.member.announcement.stored_format).max().unwrap_or(1);
         members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.newest_readable_format_version() < stored);
         let [ingesters, gateways, compactors] =
-            [Role::Ingester, Role::StoreGateway, Role::Compactor].map(|role| RoleRing::new(&members, role));
+            [ClusterRole::Ingester, ClusterRole::StoreGateway, ClusterRole::Compactor]
+                .map(|role| RoleRing::new(&members, role));
         Self { epoch, members, ingesters, gateways, compactors }
     }
 
     /// The version number of this member list. It rises when members or their positions on the hash ring change.
-    pub fn epoch(&self) -> u64 {
+    pub fn member_list_version(&self) -> u64 {
         self.epoch
     }
 
@@ -88,19 +89,19 @@ impl RingSnapshot {
 
     /// All members of a role, in any state and even if they are down. A query must reach all such ingesters for the rows that are not in
     /// blocks.
-    pub fn with_role(&self, role: Role) -> impl Iterator<Item = &MemberStatus> {
+    pub fn members_with_role(&self, role: ClusterRole) -> impl Iterator<Item = &MemberStatus> {
         self.members.iter().filter(move |seen| seen.member.has_role(role))
     }
 
     /// The number of live, active members of a role. Cluster-wide quantities, such as a tenant's rate limit, are divided by this number.
-    pub fn count_usable_members(&self, role: Role) -> usize {
-        self.with_role(role).filter(|seen| seen.is_usable()).count()
+    pub fn count_usable_members(&self, role: ClusterRole) -> usize {
+        self.members_with_role(role).filter(|seen| seen.can_be_given_work()).count()
     }
 
     /// Up to `count` ingesters that accept writes, in order of preference: the owner of the position `key` on the hash ring, then its
     /// neighbours.
-    pub fn ingesters_for(&self, key: RingHash, count: usize) -> Vec<Arc<Member>> {
-        self.ingesters.neighbours(&self.members, key, count, MemberStatus::takes_writes)
+    pub fn ingesters_for_ring_position(&self, key: HashRingPosition, count: usize) -> Vec<Arc<ClusterMemberRecord>> {
+        self.ingesters.neighbours(&self.members, key, count, MemberStatus::accepts_pushes)
     }
 
     /// Returns up to `count` ingesters that accept pushes for a service, in order of preference. The first ones are the
@@ -111,35 +112,44 @@ impl RingSnapshot {
         service: &str,
         tenant_ingester_count: usize,
         count: usize,
-    ) -> Vec<Arc<Member>> {
+    ) -> Vec<Arc<ClusterMemberRecord>> {
         // If the tenant may use all ingesters, there is no subset to choose. Look up the service directly on the hash ring.
         if tenant_ingester_count >= self.ingesters.members.len() {
-            return self.ingesters_for(RingHash::for_service(tenant, service), count);
+            return self.ingesters_for_ring_position(HashRingPosition::for_service(tenant, service), count);
         }
-        let mut members = self.ingesters_for(RingHash::for_first_ingester(tenant), tenant_ingester_count.max(count));
+        let mut members = self.ingesters_for_ring_position(
+            HashRingPosition::for_first_ingester_of_tenant(tenant),
+            tenant_ingester_count.max(count),
+        );
         let shards = tenant_ingester_count.min(members.len());
         // Sort by a hash of service and ingester (rendezvous hashing). When the tenant gets more ingesters, a service either stays or moves
         // to one of the new ones.
-        members[..shards].sort_by_cached_key(|member| RingHash::for_service_and_member(service, member.id.as_str()));
+        members[..shards]
+            .sort_by_cached_key(|member| HashRingPosition::for_service_and_member(service, member.id.as_str()));
         members.truncate(count);
         members
     }
 
     /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
-    pub fn gateways_for(&self, block: Ulid, count: usize) -> Vec<Arc<Member>> {
-        self.gateways.neighbours(&self.members, RingHash::for_block(block), count, MemberStatus::is_usable)
+    pub fn store_gateways_for_block(&self, block: Ulid, count: usize) -> Vec<Arc<ClusterMemberRecord>> {
+        self.gateways.neighbours(
+            &self.members,
+            HashRingPosition::for_block(block),
+            count,
+            MemberStatus::can_be_given_work,
+        )
     }
 
     /// The compactor that is responsible for a tenant.
-    pub fn compactor_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
-        self.compactors.first(&self.members, RingHash::for_tenant(tenant), MemberStatus::is_usable)
+    pub fn compactor_for_tenant(&self, tenant: &TenantId) -> Option<Arc<ClusterMemberRecord>> {
+        self.compactors.first(&self.members, HashRingPosition::for_tenant(tenant), MemberStatus::can_be_given_work)
     }
 
     /// Returns the index of the member among the usable compactors, and the number of those compactors. `None` if the member is not one of
     /// them.
     pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<(usize, usize)> {
-        let mut usable = self.with_role(Role::Compactor).filter(|seen| seen.is_usable());
-        Some((usable.position(|seen| seen.member.id == *id)?, self.count_usable_members(Role::Compactor)))
+        let mut usable = self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.can_be_given_work());
+        Some((usable.position(|seen| seen.member.id == *id)?, self.count_usable_members(ClusterRole::Compactor)))
     }
 
     /// The highest format version of catalogs and blocks that all members read. Members that are down count too, because they may come
@@ -150,44 +160,49 @@ impl RingSnapshot {
 
     /// The querier that evaluates a tenant's recording rules. Queriers have no positions on the hash ring, so this uses rendezvous hashing
     /// over the usable ones.
-    pub fn querier_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
+    pub fn querier_for_recording_rules(&self, tenant: &TenantId) -> Option<Arc<ClusterMemberRecord>> {
         let wanted = |seen: &&MemberStatus| {
             let id = &seen.member.id;
-            (RingHash::for_tenant_and_member(tenant, id.as_str()), id.clone())
+            (HashRingPosition::for_tenant_and_member(tenant, id.as_str()), id.clone())
         };
-        self.with_role(Role::Querier)
-            .filter(|seen| seen.is_usable())
+        self.members_with_role(ClusterRole::Querier)
+            .filter(|seen| seen.can_be_given_work())
             .max_by_key(wanted)
             .map(|seen| Arc::clone(&seen.member))
     }
 
     /// Returns each member with this role, even if it is down, and the fraction of the hash ring that it owns (0 to 1). Empty for roles
     /// that have no hash ring.
-    pub fn ring_fraction_by_member(&self, role: Role) -> Vec<(&Arc<Member>, f64)> {
+    pub fn ring_fraction_by_member(&self, role: ClusterRole) -> Vec<(&Arc<ClusterMemberRecord>, f64)> {
         let Some(circle) = self.circle(role) else { return Vec::new() };
         let members = circle.members.iter().map(|at| &self.members[*at].member);
         members.zip(circle.ring.ring_fraction_by_member()).collect()
     }
 
-    fn circle(&self, role: Role) -> Option<&RoleRing> {
+    fn circle(&self, role: ClusterRole) -> Option<&RoleRing> {
         match role {
-            Role::Ingester => Some(&self.ingesters),
-            Role::StoreGateway => Some(&self.gateways),
-            Role::Compactor => Some(&self.compactors),
-            Role::Distributor | Role::Querier | Role::Unknown => None,
+            ClusterRole::Ingester => Some(&self.ingesters),
+            ClusterRole::StoreGateway => Some(&self.gateways),
+            ClusterRole::Compactor => Some(&self.compactors),
+            ClusterRole::Distributor | ClusterRole::Querier | ClusterRole::Unknown => None,
         }
     }
 }
 
 impl RoleRing {
-    fn new(all: &[MemberStatus], role: Role) -> Self {
+    fn new(all: &[MemberStatus], role: ClusterRole) -> Self {
         let members: Vec<usize> = (0..all.len()).filter(|at| all[*at].member.has_role(role)).collect();
         let ring =
             TokenRing::new(members.iter().map(|at| (all[*at].member.tokens.as_slice(), all[*at].member.zone.as_str())));
         Self { members, ring }
     }
 
-    fn first(&self, all: &[MemberStatus], key: RingHash, usable: fn(&MemberStatus) -> bool) -> Option<Arc<Member>> {
+    fn first(
+        &self,
+        all: &[MemberStatus],
+        key: HashRingPosition,
+        usable: fn(&MemberStatus) -> bool,
+    ) -> Option<Arc<ClusterMemberRecord>> {
         let found = self.ring.first_usable_member(key, |member| usable(&all[self.members[member]]))?;
         Some(Arc::clone(&all[self.members[found]].member))
     }
@@ -195,11 +210,11 @@ impl RoleRing {
     fn neighbours(
         &self,
         all: &[MemberStatus],
-        key: RingHash,
+        key: HashRingPosition,
         count: usize,
         usable: fn(&MemberStatus) -> bool,
-    ) -> Vec<Arc<Member>> {
-        let found = self.ring.neighbours(key, count, |member| usable(&all[self.members[member]]));
+    ) -> Vec<Arc<ClusterMemberRecord>> {
+        let found = self.ring.usable_members_clockwise_from(key, count, |member| usable(&all[self.members[member]]));
         found.into_iter().map(|member| Arc::clone(&all[self.members[member]].member)).collect()
     }
 }
@@ -209,7 +224,7 @@ mod tests {
     use super::*;
     use crate::fixtures::cluster;
 
-    fn seen(members: Vec<Member>) -> Vec<MemberStatus> {
+    fn seen(members: Vec<ClusterMemberRecord>) -> Vec<MemberStatus> {
         members.into_iter().map(|member| MemberStatus::new(Arc::new(member), true, false)).collect()
     }
 
@@ -257,68 +272,77 @@ mod tests {
         for (stored, at_work) in [(None, 3), (Some(2), 2), (Some(3), 1)] {
             Arc::make_mut(&mut members[2].member).announcement.stored_format = stored;
             let snapshot = RingSnapshot::new(1, members.clone());
-            assert_eq!(snapshot.gateways_for(Ulid::nil(), 9).len(), at_work);
-            assert_eq!(snapshot.ingesters_for(RingHash(7), 9).len(), at_work);
+            assert_eq!(snapshot.store_gateways_for_block(Ulid::nil(), 9).len(), at_work);
+            assert_eq!(snapshot.ingesters_for_ring_position(HashRingPosition(7), 9).len(), at_work);
         }
     }
 
-    fn names(members: &[Arc<Member>]) -> Vec<&str> {
+    fn names(members: &[Arc<ClusterMemberRecord>]) -> Vec<&str> {
         members.iter().map(|member| member.id.as_str()).collect()
     }
 
     #[test]
     fn work_goes_to_those_who_take_it() {
         let mut members = seen(cluster(5, &[]));
-        let key = RingHash(7);
-        let all = RingSnapshot::new(1, members.clone()).ingesters_for(key, 9);
+        let key = HashRingPosition(7);
+        let all = RingSnapshot::new(1, members.clone()).ingesters_for_ring_position(key, 9);
         assert_eq!(all.len(), 5);
         let at =
             |id: &MemberId, members: &[MemberStatus]| members.iter().position(|seen| seen.member.id == *id).unwrap();
-        let change = |seen: &mut MemberStatus, edit: fn(&mut Member)| edit(Arc::make_mut(&mut seen.member));
+        let change =
+            |seen: &mut MemberStatus, edit: fn(&mut ClusterMemberRecord)| edit(Arc::make_mut(&mut seen.member));
         let dead = at(&all[0].id, &members);
         let reads = at(&all[1].id, &members);
         let leaves = at(&all[2].id, &members);
         members[dead].healthy = false;
         change(&mut members[reads], |member| member.read_only_since_ms = Some(1));
-        change(&mut members[leaves], |member| member.state = State::Leaving);
+        change(&mut members[leaves], |member| member.state = MemberLifecycleState::Leaving);
         let snapshot = RingSnapshot::new(2, members);
-        assert_eq!(names(&snapshot.ingesters_for(key, 9)), names(&all[3..]));
-        assert_eq!((snapshot.count_usable_members(Role::Ingester), snapshot.with_role(Role::Ingester).count()), (3, 5));
-        assert_eq!(names(&snapshot.ingesters_for(key, 1)), [all[3].id.as_str()]);
+        assert_eq!(names(&snapshot.ingesters_for_ring_position(key, 9)), names(&all[3..]));
+        assert_eq!(
+            (
+                snapshot.count_usable_members(ClusterRole::Ingester),
+                snapshot.members_with_role(ClusterRole::Ingester).count()
+            ),
+            (3, 5)
+        );
+        assert_eq!(names(&snapshot.ingesters_for_ring_position(key, 1)), [all[3].id.as_str()]);
         // Read-only mode affects only pushes, so the member is still a store-gateway.
-        let gateways = snapshot.gateways_for(Ulid::from_parts(1, 1), 9);
+        let gateways = snapshot.store_gateways_for_block(Ulid::from_parts(1, 1), 9);
         assert!(gateways.len() == 3 && names(&gateways).contains(&all[1].id.as_str()));
         assert!(!snapshot.get(&all[0].id).unwrap().healthy);
-        assert!(RingSnapshot::default().ingesters_for(key, 4).is_empty());
+        assert!(RingSnapshot::default().ingesters_for_ring_position(key, 4).is_empty());
     }
 
     #[test]
     fn rules_move_only_from_a_querier_that_is_gone() {
         let mut members = seen(cluster(5, &[]));
         for one in &mut members {
-            Arc::make_mut(&mut one.member).roles = vec![Role::Querier];
+            Arc::make_mut(&mut one.member).roles = vec![ClusterRole::Querier];
         }
         let tenants: Vec<TenantId> = (0..100).map(|number| TenantId::parse(&format!("t{number}")).unwrap()).collect();
         let before = RingSnapshot::new(1, members.clone());
-        let gone = before.querier_for(&tenants[0]).unwrap().id.clone();
+        let gone = before.querier_for_recording_rules(&tenants[0]).unwrap().id.clone();
         members.iter_mut().find(|one| one.member.id == gone).unwrap().healthy = false;
         let after = RingSnapshot::new(2, members);
         let mut moved = 0;
         for tenant in &tenants {
-            let was = before.querier_for(tenant).unwrap();
-            let is = after.querier_for(tenant).unwrap();
+            let was = before.querier_for_recording_rules(tenant).unwrap();
+            let is = after.querier_for_recording_rules(tenant).unwrap();
             assert!(is.id != gone && (was.id == is.id || was.id == gone));
             moved += usize::from(was.id != is.id);
         }
         assert!((10..35).contains(&moved), "{moved} of 100 were the fifth's");
-        assert_eq!(RingSnapshot::default().querier_for(&tenants[0]), None);
+        assert_eq!(RingSnapshot::default().querier_for_recording_rules(&tenants[0]), None);
     }
 
     #[test]
     fn a_service_that_grows_keeps_half_of_its_series_in_place() {
         let snapshot = RingSnapshot::new(1, seen(cluster(16, &["a", "b"])));
         // Choose as distributors do: the hash of the labels selects one of the neighbours.
-        let at = |labels: usize, shards| snapshot.ingesters_for(RingHash(99), shards)[labels % shards].id.clone();
+        let at = |labels: usize, shards| {
+            snapshot.ingesters_for_ring_position(HashRingPosition(99), shards)[labels % shards].id.clone()
+        };
         for shards in [1_usize, 2, 4, 8] {
             let stay = (0..1600).filter(|labels| at(*labels, shards) == at(*labels, shards * 2)).count();
             assert_eq!(stay, 800, "{shards}");

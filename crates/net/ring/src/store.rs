@@ -1,6 +1,6 @@
 //! The interface of the member store: revisions, leases and transactions, modelled on etcd.
 //!
-//! [`EtcdStore`](crate::EtcdStore) serves clusters. [`MemoryStore`](crate::MemoryStore) serves a single process, tests and simulations. A
+//! [`EtcdMemberStore`](crate::EtcdMemberStore) serves clusters. [`InMemoryMemberStore`](crate::InMemoryMemberStore) serves a single process, tests and simulations. A
 //! store only holds the keys; the modules `reader` and `membership` interpret them.
 
 use std::fmt;
@@ -11,76 +11,76 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use ulid::Ulid;
 
-use crate::error::StoreError;
-use crate::member::{LivenessRecord, Member, MemberId};
+use crate::error::MemberStoreError;
+use crate::member::{ClusterMemberRecord, LivenessRecord, MemberId};
 
 /// A counter that the store raises with each transaction. A key's revision is the counter's value at its last change, and 0 if the key is
 /// absent.
-pub type Revision = i64;
+pub type MemberStoreRevision = i64;
 
 /// Identifies a lease.
 pub type LeaseId = i64;
 
 /// A value and the revision of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VersionedValue<T> {
+pub struct ValueWithRevision<T> {
     /// The decoded value.
     pub value: T,
     /// The revision of the member store at which the value was last written.
-    pub revision: Revision,
+    pub revision: MemberStoreRevision,
 }
 
 /// A change of one key. `None` means that the key was deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyChange {
+pub enum MemberStoreKeyChange {
     /// A member's registration changed.
-    Member(MemberId, Option<VersionedValue<Arc<Member>>>),
+    Member(MemberId, Option<ValueWithRevision<Arc<ClusterMemberRecord>>>),
     /// A member's liveness record changed.
-    Alive(MemberId, Option<VersionedValue<LivenessRecord>>),
+    Alive(MemberId, Option<ValueWithRevision<LivenessRecord>>),
     /// An operator's request to recover this member's write-ahead log at once was stored (`true`) or removed (`false`).
     Forget(MemberId, bool),
     /// The epoch (the version number of the member list) changed.
-    Epoch(Option<VersionedValue<u64>>),
+    Epoch(Option<ValueWithRevision<u64>>),
     /// The random id of the store's contents changed. The first registration in an empty store generates this id, so it differs after all
     /// keys were lost.
-    Origin(Option<VersionedValue<Ulid>>),
+    Origin(Option<ValueWithRevision<Ulid>>),
 }
 
 /// All keys at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyListing {
+pub struct MemberStoreListing {
     /// The revision of the store.
-    pub revision: Revision,
+    pub revision: MemberStoreRevision,
     /// All keys that exist in the member store. Each is given as the change that would create it, so that listings and watches can share
     /// code.
-    pub keys: Vec<KeyChange>,
+    pub keys: Vec<MemberStoreKeyChange>,
 }
 
 /// What one transaction changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ChangeBatch {
+pub struct MemberStoreChangeBatch {
     /// The revision of the store after the transaction.
-    pub revision: Revision,
+    pub revision: MemberStoreRevision,
     /// The changes, in order.
-    pub changes: Vec<KeyChange>,
+    pub changes: Vec<MemberStoreKeyChange>,
 }
 
 /// A precondition of a transaction: a key must still have this revision. 0 means that the key must be absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RevisionPrecondition {
     /// The revision of a member's registration.
-    Member(MemberId, Revision),
+    Member(MemberId, MemberStoreRevision),
     /// The revision of a member's liveness record.
-    Alive(MemberId, Revision),
+    Alive(MemberId, MemberStoreRevision),
     /// The revision of the key that holds the epoch (the version number of the member list).
-    Epoch(Revision),
+    Epoch(MemberStoreRevision),
 }
 
 /// One write of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum KeyWrite {
+pub enum MemberStoreWrite {
     /// Writes a member's registration.
-    Member(Member),
+    Member(ClusterMemberRecord),
     /// Deletes a member's registration.
     DropMember(MemberId),
     /// Writes a liveness record that disappears with the lease.
@@ -99,34 +99,34 @@ pub enum KeyWrite {
 
 /// Writes that are applied atomically if all preconditions (`guards`) hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Transaction {
+pub struct MemberStoreTransaction {
     /// The preconditions, which must all hold.
     pub guards: Vec<RevisionPrecondition>,
     /// The writes. A key must not appear twice.
-    pub writes: Vec<KeyWrite>,
+    pub writes: Vec<MemberStoreWrite>,
 }
 
 /// The changes after a revision. The stream ends after an error, and the caller must list the keys again.
-pub type ChangeBatchStream = BoxStream<'static, Result<ChangeBatch, StoreError>>;
+pub type MemberStoreChangeStream = BoxStream<'static, Result<MemberStoreChangeBatch, MemberStoreError>>;
 
 /// A store for the ring's keys. Every call returns or fails within seconds, and is safe to cancel.
 #[async_trait]
 pub trait MemberStore: Send + Sync + fmt::Debug {
     /// Lists all keys at the newest revision.
-    async fn list(&self) -> Result<KeyListing, StoreError>;
+    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError>;
     /// Streams the changes after a revision.
-    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError>;
+    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError>;
     /// Creates a lease that expires unless it is renewed within `ttl`, rounded up to whole seconds.
-    async fn grant(&self, ttl: Duration) -> Result<LeaseId, StoreError>;
+    async fn grant(&self, ttl: Duration) -> Result<LeaseId, MemberStoreError>;
     /// The actual TTL of a lease for which the given TTL was requested. A store may enforce a minimum.
     fn granted_ttl(&self, requested: Duration) -> Duration {
         requested
     }
     /// Renews a lease. Returns `false` if it has expired.
-    async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError>;
+    async fn renew(&self, lease: LeaseId) -> Result<bool, MemberStoreError>;
     /// Revokes a lease, which deletes all liveness records attached to it.
-    async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError>;
+    async fn revoke(&self, lease: LeaseId) -> Result<(), MemberStoreError>;
     /// Applies the writes if all preconditions of the transaction hold, and returns whether they did. After an error, the writes may or may
     /// not have been applied.
-    async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError>;
+    async fn commit(&self, transaction: MemberStoreTransaction) -> Result<bool, MemberStoreError>;
 }

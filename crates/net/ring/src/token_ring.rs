@@ -1,7 +1,7 @@
 //! The consistent-hash ring of the members with one role. It finds the member that owns a position, and that member's neighbours. It is
 //! immutable, and is rebuilt whenever the member list changes.
 
-use crate::key::RingHash;
+use crate::key::HashRingPosition;
 use crate::tokens::{RING_SIZE, range_len};
 
 /// A consistent-hash ring. Members are identified by their position in the input of [`new`](Self::new).
@@ -35,7 +35,7 @@ impl TokenRing {
     }
 
     /// Returns the index of the first member, clockwise from the position `key`, for which `is_usable` returns true.
-    pub fn first_usable_member(&self, key: RingHash, is_usable: impl Fn(usize) -> bool) -> Option<usize> {
+    pub fn first_usable_member(&self, key: HashRingPosition, is_usable: impl Fn(usize) -> bool) -> Option<usize> {
         self.clockwise(key).find(|member| is_usable(*member))
     }
 
@@ -43,7 +43,12 @@ impl TokenRing {
     ///
     /// If there are several zones, members are picked in rounds, and each round takes the next member of every zone. The result for a
     /// smaller `count` is a prefix of the result for a larger one.
-    pub fn neighbours(&self, key: RingHash, count: usize, is_usable: impl Fn(usize) -> bool) -> Vec<usize> {
+    pub fn usable_members_clockwise_from(
+        &self,
+        key: HashRingPosition,
+        count: usize,
+        is_usable: impl Fn(usize) -> bool,
+    ) -> Vec<usize> {
         let one_zone = self.zone_count <= 1;
         // With several zones, the next member of a zone can be anywhere on the ring, so all members are collected first.
         let enough = if one_zone { count } else { usize::MAX };
@@ -83,7 +88,7 @@ impl TokenRing {
 
     /// Walks once around the hash ring from the position `key`, and yields the index of the member that owns each token. A token is a
     /// position on the ring. A member has many tokens, so it appears many times.
-    fn clockwise(&self, key: RingHash) -> impl Iterator<Item = usize> {
+    fn clockwise(&self, key: HashRingPosition) -> impl Iterator<Item = usize> {
         let start = self.tokens.partition_point(|(token, _)| *token < key.0);
         self.tokens[start..].iter().chain(&self.tokens[..start]).map(|(_, member)| *member as usize)
     }
@@ -91,7 +96,7 @@ impl TokenRing {
     /// The fraction of the ring that each member owns, from 0 to 1.
     pub fn ring_fraction_by_member(&self) -> Vec<f64> {
         let mut shares = vec![0_u64; self.zones.len()];
-        for (before, token, member) in self.owned_ranges() {
+        for (before, token, member) in self.token_ranges_with_member_index() {
             shares[member] += range_len(before, token);
         }
         shares.into_iter().map(|share| share as f64 / RING_SIZE as f64).collect()
@@ -99,7 +104,7 @@ impl TokenRing {
 
     /// Returns the ranges into which the members' positions divide the ring, each as its exclusive start, its inclusive end and the index
     /// of its member.
-    pub fn owned_ranges(&self) -> impl Iterator<Item = (u32, u32, usize)> {
+    pub fn token_ranges_with_member_index(&self) -> impl Iterator<Item = (u32, u32, usize)> {
         let last = self.tokens.last().map_or(0, |(token, _)| *token);
         let before = std::iter::once(last).chain(self.tokens.iter().map(|(token, _)| *token));
         before.zip(&self.tokens).map(|(before, (token, member))| (before, *token, *member as usize))

@@ -7,7 +7,7 @@
 
 use std::collections::BinaryHeap;
 
-use crate::member::{Member, RING_TOKENS_PER_MEMBER_MAX};
+use crate::member::{ClusterMemberRecord, RING_TOKENS_PER_MEMBER_MAX};
 
 /// The number of keys on the ring.
 pub(crate) const RING_SIZE: u64 = 1 << 32;
@@ -20,7 +20,7 @@ pub fn choose_ring_tokens(
     joining_member_id: &str,
     previous_tokens: &[u32],
     token_count: usize,
-    other_members: &[&Member],
+    other_members: &[&ClusterMemberRecord],
 ) -> Vec<u32> {
     let token_count = token_count.clamp(1, RING_TOKENS_PER_MEMBER_MAX);
     let mut kept = trim(previous_tokens, token_count);

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use ulid::Ulid;
 
-use crate::member::{LivenessRecord, Member, MemberId};
+use crate::member::{ClusterMemberRecord, LivenessRecord, MemberId};
 use crate::snapshot::{MemberStatus, RingSnapshot};
-use crate::store::{KeyChange, KeyListing, Revision, VersionedValue};
+use crate::store::{MemberStoreKeyChange, MemberStoreListing, MemberStoreRevision, ValueWithRevision};
 
 /// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
-    pub(crate) members: BTreeMap<MemberId, VersionedValue<Arc<Member>>>,
-    pub(crate) alive: BTreeMap<MemberId, VersionedValue<LivenessRecord>>,
+    pub(crate) members: BTreeMap<MemberId, ValueWithRevision<Arc<ClusterMemberRecord>>>,
+    pub(crate) alive: BTreeMap<MemberId, ValueWithRevision<LivenessRecord>>,
     pub(crate) forget: BTreeSet<MemberId>,
-    pub(crate) epoch: Option<VersionedValue<u64>>,
-    pub(crate) origin: Option<VersionedValue<Ulid>>,
+    pub(crate) epoch: Option<ValueWithRevision<u64>>,
+    pub(crate) origin: Option<ValueWithRevision<Ulid>>,
 }
 
-impl From<KeyListing> for View {
-    fn from(listing: KeyListing) -> Self {
+impl From<MemberStoreListing> for View {
+    fn from(listing: MemberStoreListing) -> Self {
         let mut view = Self::default();
         listing.keys.into_iter().for_each(|change| view.apply(change));
         view
@@ -28,16 +28,16 @@ impl From<KeyListing> for View {
 }
 
 impl View {
-    pub(crate) fn apply(&mut self, change: KeyChange) {
+    pub(crate) fn apply(&mut self, change: MemberStoreKeyChange) {
         match change {
-            KeyChange::Member(id, Some(stored)) => drop(self.members.insert(id, stored)),
-            KeyChange::Member(id, None) => drop(self.members.remove(&id)),
-            KeyChange::Alive(id, Some(stored)) => drop(self.alive.insert(id, stored)),
-            KeyChange::Alive(id, None) => drop(self.alive.remove(&id)),
-            KeyChange::Forget(id, true) => drop(self.forget.insert(id)),
-            KeyChange::Forget(id, false) => drop(self.forget.remove(&id)),
-            KeyChange::Epoch(stored) => self.epoch = stored,
-            KeyChange::Origin(stored) => self.origin = stored,
+            MemberStoreKeyChange::Member(id, Some(stored)) => drop(self.members.insert(id, stored)),
+            MemberStoreKeyChange::Member(id, None) => drop(self.members.remove(&id)),
+            MemberStoreKeyChange::Alive(id, Some(stored)) => drop(self.alive.insert(id, stored)),
+            MemberStoreKeyChange::Alive(id, None) => drop(self.alive.remove(&id)),
+            MemberStoreKeyChange::Forget(id, true) => drop(self.forget.insert(id)),
+            MemberStoreKeyChange::Forget(id, false) => drop(self.forget.remove(&id)),
+            MemberStoreKeyChange::Epoch(stored) => self.epoch = stored,
+            MemberStoreKeyChange::Origin(stored) => self.origin = stored,
         }
     }
 
@@ -45,20 +45,20 @@ impl View {
         self.epoch.as_ref().map_or(0, |stored| stored.value)
     }
 
-    pub(crate) fn epoch_revision(&self) -> Revision {
+    pub(crate) fn epoch_revision(&self) -> MemberStoreRevision {
         self.epoch.as_ref().map_or(0, |stored| stored.revision)
     }
 
-    pub(crate) fn member_revision(&self, id: &MemberId) -> Revision {
+    pub(crate) fn member_revision(&self, id: &MemberId) -> MemberStoreRevision {
         self.members.get(id).map_or(0, |stored| stored.revision)
     }
 
-    pub(crate) fn alive_revision(&self, id: &MemberId) -> Revision {
+    pub(crate) fn alive_revision(&self, id: &MemberId) -> MemberStoreRevision {
         self.alive.get(id).map_or(0, |stored| stored.revision)
     }
 
     /// Whether the member has a liveness record, written by the same run of its process as its registration.
-    pub(crate) fn is_healthy(&self, member: &Member) -> bool {
+    pub(crate) fn is_healthy(&self, member: &ClusterMemberRecord) -> bool {
         self.alive.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation)
     }
 
@@ -67,9 +67,9 @@ impl View {
     pub(crate) fn snapshot<'a>(
         &self,
         epoch_floor: u64,
-        remembered: impl Iterator<Item = &'a Arc<Member>>,
+        remembered: impl Iterator<Item = &'a Arc<ClusterMemberRecord>>,
     ) -> RingSnapshot {
-        let seen = |stored: &VersionedValue<Arc<Member>>| {
+        let seen = |stored: &ValueWithRevision<Arc<ClusterMemberRecord>>| {
             MemberStatus::new(
                 Arc::clone(&stored.value),
                 self.is_healthy(&stored.value),
@@ -100,7 +100,8 @@ pub(crate) fn find_anomaly(before: &RingSnapshot, view: &View) -> Option<String>
     if still * 2 < healthy && healthy - still > 1 {
         return Some(format!("{} of {healthy} live members lost their lease at once", healthy - still));
     }
-    (view.epoch() < before.epoch()).then(|| format!("the epoch fell from {} to {}", before.epoch(), view.epoch()))
+    (view.epoch() < before.member_list_version())
+        .then(|| format!("the epoch fell from {} to {}", before.member_list_version(), view.epoch()))
 }
 
 #[cfg(test)]
@@ -108,16 +109,19 @@ mod tests {
     use super::*;
     use crate::fixtures::cluster;
 
-    fn view(members: &[Member], dead: usize, epoch: u64) -> View {
-        let mut view = View { epoch: Some(VersionedValue { value: epoch, revision: 1 }), ..View::default() };
+    fn view(members: &[ClusterMemberRecord], dead: usize, epoch: u64) -> View {
+        let mut view = View { epoch: Some(ValueWithRevision { value: epoch, revision: 1 }), ..View::default() };
         for (index, member) in members.iter().enumerate() {
             let alive = LivenessRecord { incarnation: member.incarnation, started_at_ms: 0 };
-            view.apply(KeyChange::Member(
+            view.apply(MemberStoreKeyChange::Member(
                 member.id.clone(),
-                Some(VersionedValue { value: Arc::new(member.clone()), revision: 2 }),
+                Some(ValueWithRevision { value: Arc::new(member.clone()), revision: 2 }),
             ));
             if index >= dead {
-                view.apply(KeyChange::Alive(member.id.clone(), Some(VersionedValue { value: alive, revision: 3 })));
+                view.apply(MemberStoreKeyChange::Alive(
+                    member.id.clone(),
+                    Some(ValueWithRevision { value: alive, revision: 3 }),
+                ));
             }
         }
         view
@@ -143,8 +147,11 @@ mod tests {
         let mut view = view(&members, 0, 1);
         assert!(view.snapshot(0, [].iter()).members()[0].healthy);
         let other = LivenessRecord { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
-        view.apply(KeyChange::Alive(members[0].id.clone(), Some(VersionedValue { value: other, revision: 4 })));
+        view.apply(MemberStoreKeyChange::Alive(
+            members[0].id.clone(),
+            Some(ValueWithRevision { value: other, revision: 4 }),
+        ));
         assert!(!view.snapshot(0, [].iter()).members()[0].healthy);
-        assert_eq!(view.snapshot(12, [].iter()).epoch(), 12);
+        assert_eq!(view.snapshot(12, [].iter()).member_list_version(), 12);
     }
 }

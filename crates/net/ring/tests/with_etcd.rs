@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use flamelake_config::Secret;
 use flamelake_ring::{
-    EtcdConfig, EtcdStore, KeyWrite, MemberId, MemberIdentity, MemberStore as _, Membership, Ring, RingConfig,
-    RingDeps, RingError, RingSnapshot, Role, State, StoreError, Transaction,
+    ClusterRole, EtcdConfig, EtcdMemberStore, MemberId, MemberIdentity, MemberLifecycleState, MemberStore as _,
+    MemberStoreError, MemberStoreTransaction, MemberStoreWrite, Membership, Ring, RingConfig, RingDeps, RingError,
+    RingSnapshot,
 };
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::EtcdProcess;
@@ -39,7 +40,7 @@ async fn join(ring: &Ring, id: &str) -> Membership {
     let instance = MemberIdentity {
         id: MemberId::parse(id).unwrap(),
         incarnation: Ulid::new(),
-        roles: vec![Role::Ingester],
+        roles: vec![ClusterRole::Ingester],
         address: format!("{id}:9095"),
         zone: "z".to_owned(),
         log_url: Some("bucket".to_owned()),
@@ -47,7 +48,7 @@ async fn join(ring: &Ring, id: &str) -> Membership {
         storage_format: None,
         reads_format: None,
     };
-    within("join", ring.join(instance, State::Active)).await.expect("join")
+    within("join", ring.join(instance, MemberLifecycleState::Active)).await.expect("join")
 }
 
 /// Panics after a timeout instead of hanging.
@@ -79,16 +80,16 @@ async fn two_processes_see_each_other_and_the_end_of_each() {
     let c = join(&two, "c").await;
     let seen = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     let same = until(&two, "three live", |snapshot| healthy(snapshot) == 3).await;
-    assert_eq!((seen.members(), seen.epoch()), (same.members(), 3));
-    a.set_state(State::Leaving).await.unwrap();
-    until(&two, "a leaves", |snapshot| snapshot.members()[0].member.state == State::Leaving).await;
+    assert_eq!((seen.members(), seen.member_list_version()), (same.members(), 3));
+    a.set_state(MemberLifecycleState::Leaving).await.unwrap();
+    until(&two, "a leaves", |snapshot| snapshot.members()[0].member.state == MemberLifecycleState::Leaving).await;
     // As in a crash: the lease expires, but the member stays registered.
     drop(b);
     let dead = until(&one, "b is dead", |snapshot| healthy(snapshot) == 2).await;
     assert_eq!(dead.members().len(), 3);
     a.leave().await.unwrap();
     let left = until(&two, "a is gone", |snapshot| snapshot.members().len() == 2).await;
-    assert_eq!(left.epoch(), 4);
+    assert_eq!(left.member_list_version(), 4);
     // A different prefix is a different cluster.
     let mut elsewhere = config_for(&etcd);
     elsewhere.etcd.prefix = "flamelake/rin".to_owned();
@@ -108,15 +109,15 @@ async fn an_etcd_that_sleeps_longer_than_the_leases_costs_nothing() {
     // This sleep is the fault: etcd receives no renewal for longer than the TTL.
     tokio::time::sleep(LEASE * 3).await;
     assert_eq!(healthy(&one.handle().snapshot()), 2);
-    let error = a.set_state(State::Leaving).await.unwrap_err();
-    assert!(matches!(error, RingError::Store(StoreError::Unavailable { .. })), "{error}");
+    let error = a.set_state(MemberLifecycleState::Leaving).await.unwrap_err();
+    assert!(matches!(error, RingError::Store(MemberStoreError::Unavailable { .. })), "{error}");
     etcd.resume();
     let fresh = open(config_for(&etcd)).await;
     let after = until(&fresh, "both live again", |snapshot| healthy(snapshot) == 2).await;
-    assert_eq!((tokens(&after), after.epoch()), (tokens(&before), before.epoch()));
+    assert_eq!((tokens(&after), after.member_list_version()), (tokens(&before), before.member_list_version()));
     until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
-    a.set_state(State::Leaving).await.unwrap();
-    until(&two, "a leaves", |snapshot| snapshot.members()[0].member.state == State::Leaving).await;
+    a.set_state(MemberLifecycleState::Leaving).await.unwrap();
+    until(&two, "a leaves", |snapshot| snapshot.members()[0].member.state == MemberLifecycleState::Leaving).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,7 +132,12 @@ async fn one_of_three_that_sleeps_is_passed_by() {
     for etcd in &etcds {
         etcd.pause();
         // Every call succeeds, even one that hits the paused member or has to wait for an election.
-        for state in [State::Leaving, State::Active, State::Leaving, State::Active] {
+        for state in [
+            MemberLifecycleState::Leaving,
+            MemberLifecycleState::Active,
+            MemberLifecycleState::Leaving,
+            MemberLifecycleState::Active,
+        ] {
             a.set_state(state).await.expect("others answer");
             b.set_state(state).await.expect("others answer");
         }
@@ -152,7 +158,7 @@ async fn a_killed_etcd_is_found_again() {
     etcd.restart();
     let _c = join(&two, "c").await;
     let after = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
-    assert_eq!(after.epoch(), before.epoch() + 1);
+    assert_eq!(after.member_list_version(), before.member_list_version() + 1);
     assert_eq!(tokens(&after)[..2], tokens(&before));
 }
 
@@ -167,23 +173,27 @@ async fn a_wiped_etcd_is_filled_again() {
     let before = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     etcd.kill_and_delete_data();
     etcd.restart();
-    let after = until(&one, "a higher epoch", |snapshot| snapshot.epoch() > before.epoch()).await;
+    let after =
+        until(&one, "a higher epoch", |snapshot| snapshot.member_list_version() > before.member_list_version()).await;
     // Readers never see a list that lacks most of the members.
     assert!(after.members().len() >= 2, "{after:?}");
     let after = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     assert_eq!(tokens(&after), tokens(&before));
     let fresh = open(config_for(&etcd)).await;
-    until(&fresh, "three live", |snapshot| healthy(snapshot) == 3 && snapshot.epoch() > before.epoch()).await;
+    until(&fresh, "three live", |snapshot| {
+        healthy(snapshot) == 3 && snapshot.member_list_version() > before.member_list_version()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_below_the_compaction_says_so() {
     let Some(etcd) = EtcdProcess::start("with_etcd") else { return };
-    let store = EtcdStore::new(&config_for(&etcd), SystemClock::shared()).unwrap();
+    let store = EtcdMemberStore::new(&config_for(&etcd), SystemClock::shared()).unwrap();
     let start = store.list().await.unwrap().revision;
     for epoch in 1..4 {
-        let writes = vec![KeyWrite::Epoch(epoch)];
-        assert!(store.commit(Transaction { guards: Vec::new(), writes }).await.unwrap());
+        let writes = vec![MemberStoreWrite::Epoch(epoch)];
+        assert!(store.commit(MemberStoreTransaction { guards: Vec::new(), writes }).await.unwrap());
     }
     let now = store.list().await.unwrap().revision;
     let all = store.watch(start).await.unwrap();
@@ -200,7 +210,7 @@ async fn a_watch_below_the_compaction_says_so() {
             }
         }
     });
-    assert!(matches!(outcome.await, Some(Err(StoreError::Compacted { .. }))));
+    assert!(matches!(outcome.await, Some(Err(MemberStoreError::Compacted { .. }))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -228,7 +238,7 @@ async fn users_log_in_and_again_after_a_restart() {
         [("", "", "flamelake/ring/"), ("flamelake", "wrong", "flamelake/ring/"), ("flamelake", "secret", "elsewhere/")]
     {
         let error = within("a refusal", try_open(with(name, password, prefix))).await.unwrap_err();
-        assert!(matches!(error, RingError::Store(StoreError::Denied { .. })), "{name} {prefix}: {error}");
+        assert!(matches!(error, RingError::Store(MemberStoreError::Denied { .. })), "{name} {prefix}: {error}");
     }
     let good = with("flamelake", "secret", "flamelake/ring/");
     let ring = open(good.clone()).await;
@@ -252,7 +262,7 @@ async fn users_may_be_switched_on_and_off_and_changed() {
     (config.etcd.username, config.etcd.password) = ("root".to_owned(), Secret::new("top secret"));
     // Etcd makes logins slow on purpose, and other tests run at the same time.
     config.etcd.timeout = Duration::from_secs(15);
-    let store = EtcdStore::new(&config, SystemClock::shared()).unwrap();
+    let store = EtcdMemberStore::new(&config, SystemClock::shared()).unwrap();
     // Etcd rejects a login while authentication is disabled, and requires one as soon as it is enabled.
     within("without users", store.list()).await.unwrap();
     admin.auth_enable().await.unwrap();
@@ -274,7 +284,7 @@ async fn a_member_that_still_learns_is_passed_by() {
     // The first endpoint is random, so repeat to cover both.
     for _ in 0..8 {
         let config = config(&[learner.endpoint(), etcd.endpoint()]);
-        let store = EtcdStore::new(&config, SystemClock::shared()).unwrap();
+        let store = EtcdMemberStore::new(&config, SystemClock::shared()).unwrap();
         within("an answer", store.grant(LEASE)).await.unwrap();
     }
 }

@@ -7,7 +7,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
 use flamelake_model::StatusError;
-use flamelake_rpc::{Idempotent, PortRoutes, RpcRouter, ServerConfig, ServerMetrics, Tenancy};
+use flamelake_rpc::{MethodIdempotence, PortRoutes, RpcRouter, ServerConfig, ServerMetrics, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
 use http::Request;
 use http_body_util::BodyExt as _;
@@ -30,14 +30,14 @@ struct Push {
 struct Pushed {}
 
 fn app() -> Router {
-    let rpc = RpcRouter::new().unary(PUSH, Idempotent::No, |context, request: Push| async move {
-        black_box((context.tenants.single_for_write()?, request));
+    let rpc = RpcRouter::new().with_unary_method(PUSH, MethodIdempotence::No, |context, request: Push| async move {
+        black_box((context.tenants.single_tenant_for_write()?, request));
         Ok::<_, StatusError>(Pushed {})
     });
     let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared());
     PortRoutes::new()
         .with_rpc_methods(rpc)
-        .build(&ServerConfig::default(), Tenancy::Multi, &metrics)
+        .build(&ServerConfig::default(), TenancyMode::Multi, &metrics)
         .expect("no descriptor sets")
 }
 

@@ -21,7 +21,7 @@ use crate::health::WATCH;
 use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
 use crate::service::serve;
-use crate::{AllowedHosts, RpcRouter, ServerConfig, ServiceHealth, Tenancy, reflection};
+use crate::{AllowedHosts, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, reflection};
 
 /// A builder for the routes of a port.
 #[derive(Debug, Default)]
@@ -95,7 +95,7 @@ impl PortRoutes {
     }
 
     /// Builds the router. Fails if a descriptor set cannot be parsed.
-    pub fn build(self, config: &ServerConfig, tenancy: Tenancy, metrics: &ServerMetrics) -> Result<Router, String> {
+    pub fn build(self, config: &ServerConfig, tenancy: TenancyMode, metrics: &ServerMetrics) -> Result<Router, String> {
         let otlp_paths = self.rpc.otlp_paths.clone();
         let rpc = rpc_routes(self.rpc, config, tenancy, metrics);
         let mut routes = self.plain.merge(rpc);
@@ -110,7 +110,7 @@ impl PortRoutes {
     }
 }
 
-fn rpc_routes(router: RpcRouter, config: &ServerConfig, tenancy: Tenancy, metrics: &ServerMetrics) -> Router {
+fn rpc_routes(router: RpcRouter, config: &ServerConfig, tenancy: TenancyMode, metrics: &ServerMetrics) -> Router {
     let otlp = |path: &str| router.otlp_paths.contains(path);
     let paths: Vec<_> = router.routes.iter().map(|(path, route)| (*path, route.idempotent, otlp(path))).collect();
     let engine = Engine::new(router, tenancy, config.body_bytes_max, metrics.clone());

@@ -13,7 +13,7 @@ use http_body::{Body, Frame, SizeHint};
 use tokio::time::Sleep;
 
 use crate::large_bodies::{LargeBodies, LargeBodyPermit};
-use crate::{RequestMemory, RequestMemoryPool};
+use crate::{RequestMemoryAccount, RequestMemoryPool};
 
 /// The memory and time limits for all request bodies of a port.
 #[derive(Debug)]
@@ -34,11 +34,11 @@ impl BodyBudget {
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
         let permit = OnceLock::new();
         let fault = OnceLock::new();
-        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.new_request_memory(), permit, fault })
+        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.new_account_for_request(), permit, fault })
     }
 }
 
-/// Why a body could not be read to its end. A lack of memory is recorded in [`RequestMemory`] instead.
+/// Why a body could not be read to its end. A lack of memory is recorded in [`RequestMemoryAccount`] instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BodyFault {
     /// The body stalled, or took too long in total.
@@ -51,7 +51,7 @@ pub(crate) enum BodyFault {
 #[derive(Debug)]
 pub(crate) struct BodyShare {
     budget: Arc<BodyBudget>,
-    memory: RequestMemory,
+    memory: RequestMemoryAccount,
     /// A body of 1 MiB or more must reserve memory for its whole length before it is read. This is that reservation.
     permit: OnceLock<LargeBodyPermit>,
     fault: OnceLock<BodyFault>,
@@ -64,7 +64,7 @@ impl BodyShare {
     }
 
     /// Returns the record of all memory that the request has reserved, including the memory for its body.
-    pub(crate) fn memory(&self) -> &RequestMemory {
+    pub(crate) fn memory(&self) -> &RequestMemoryAccount {
         &self.memory
     }
 
@@ -296,7 +296,10 @@ mod tests {
         let refused = Arc::clone(&second.share);
         assert_eq!(first.collect().await.unwrap().to_bytes(), "xxxx");
         assert!(second.collect().await.is_err());
-        assert!(refused.memory().refusal_error().is_some() && held.memory().refusal_error().is_none());
+        assert!(
+            refused.memory().error_if_reservation_was_refused().is_some()
+                && held.memory().error_if_reservation_was_refused().is_none()
+        );
         drop((held, refused));
         assert_eq!(body(&budget, 5, 0).collect().await.unwrap().to_bytes(), "xxxxx");
         assert_eq!(budget.pool.used(), 0);

@@ -8,7 +8,7 @@ use crate::host;
 
 /// The remote end of a request's connection. The server stores it in the request's extensions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Caller {
+pub struct CallerAddress {
     /// The address of the client, or of the last proxy in front of this server.
     pub address: SocketAddr,
 }
@@ -55,7 +55,7 @@ const PROXY_HEADERS: [&str; 12] = [
     "x-varnish",
 ];
 
-impl Caller {
+impl CallerAddress {
     /// Converts an IPv4-mapped address to IPv4. A dual-stack socket reports `127.0.0.1` as `::ffff:127.0.0.1`.
     pub(crate) fn new(address: SocketAddr) -> Self {
         Self { address: SocketAddr::new(address.ip().to_canonical(), address.port()) }
@@ -91,12 +91,12 @@ mod tests {
     use super::*;
 
     fn request(address: &str) -> http::request::Builder {
-        Request::builder().uri("/ingester/flush").extension(Caller { address: address.parse().unwrap() })
+        Request::builder().uri("/ingester/flush").extension(CallerAddress { address: address.parse().unwrap() })
     }
 
     fn check(address: &str, headers: &[(&str, &str)]) -> Result<(), NotLocal> {
         let request = headers.iter().fold(request(address), |request, (name, value)| request.header(*name, *value));
-        Caller::check_local(&request.body(()).unwrap())
+        CallerAddress::check_local(&request.body(()).unwrap())
     }
 
     #[test]
@@ -107,7 +107,7 @@ mod tests {
             ("[::1]:7", "[::1]:7"),
             ("[2001:db8::1]:7", "[2001:db8::1]:7"),
         ] {
-            assert_eq!(Caller::new(socket.parse().unwrap()).address.to_string(), caller);
+            assert_eq!(CallerAddress::new(socket.parse().unwrap()).address.to_string(), caller);
         }
     }
 
@@ -128,9 +128,12 @@ mod tests {
         for name in ["x-forwarded-for", "x-forwarded-proto", "forwarded", "via", "x-real-ip", "x-envoy-attempt-count"] {
             assert_eq!(check("127.0.0.1:1", &[(name, "x")]), Err(NotLocal::Proxy), "{name}");
         }
-        assert_eq!(Caller::check_local(&Request::new(())), Err(NotLocal::Address));
+        assert_eq!(CallerAddress::check_local(&Request::new(())), Err(NotLocal::Address));
         for (version, expected) in [(Version::HTTP_10, Err(NotLocal::Http10)), (Version::HTTP_2, Ok(()))] {
-            assert_eq!(Caller::check_local(&request("127.0.0.1:1").version(version).body(()).unwrap()), expected);
+            assert_eq!(
+                CallerAddress::check_local(&request("127.0.0.1:1").version(version).body(()).unwrap()),
+                expected
+            );
         }
     }
 }

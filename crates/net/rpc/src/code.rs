@@ -4,7 +4,7 @@ use flamelake_model::{ErrorCode, StatusError};
 use http::StatusCode;
 
 /// Returns the HTTP status for a code, according to the current table of the Connect protocol.
-pub fn http_status(code: ErrorCode) -> StatusCode {
+pub fn error_code_to_http_status(code: ErrorCode) -> StatusCode {
     match code {
         ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition | ErrorCode::OutOfRange => StatusCode::BAD_REQUEST,
         ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
@@ -21,7 +21,7 @@ pub fn http_status(code: ErrorCode) -> StatusCode {
 }
 
 /// Returns the error code that matches an HTTP status. It serves plain HTTP handlers, which specify their errors by status.
-pub fn from_http_status(status: StatusCode) -> ErrorCode {
+pub fn error_code_from_http_status(status: StatusCode) -> ErrorCode {
     match status.as_u16() {
         400 | 413 => ErrorCode::InvalidArgument,
         401 => ErrorCode::Unauthenticated,
@@ -37,12 +37,12 @@ pub fn from_http_status(status: StatusCode) -> ErrorCode {
 }
 
 /// Returns the gRPC code. [`ErrorCode`] is defined with the same numbers.
-pub fn grpc_code(code: ErrorCode) -> tonic::Code {
+pub fn error_code_to_grpc_code(code: ErrorCode) -> tonic::Code {
     tonic::Code::from_i32(i32::from(code as u8))
 }
 
 /// Returns the code with this gRPC number, or `None` for 0 (`ok`) and for unknown numbers.
-pub fn from_grpc_number(number: u8) -> Option<ErrorCode> {
+pub fn error_code_from_grpc_number(number: u8) -> Option<ErrorCode> {
     Some(match number {
         1 => ErrorCode::Canceled,
         2 => ErrorCode::Unknown,
@@ -66,7 +66,7 @@ pub fn from_grpc_number(number: u8) -> Option<ErrorCode> {
 
 /// Returns the code with this Connect name, such as `invalid_argument`.
 pub(crate) fn from_name(name: &str) -> Option<ErrorCode> {
-    (1..).map_while(from_grpc_number).find(|code| code.name() == name)
+    (1..).map_while(error_code_from_grpc_number).find(|code| code.name() == name)
 }
 
 /// Cuts a message to at most `bytes_max` bytes, and marks the cut with an ellipsis.
@@ -80,13 +80,13 @@ pub(crate) fn shorten(mut message: String, bytes_max: usize) -> String {
 
 /// Converts an error to the status that a tonic handler returns.
 pub fn to_grpc_status(error: &StatusError) -> tonic::Status {
-    tonic::Status::new(grpc_code(error.code), error.message.clone())
+    tonic::Status::new(error_code_to_grpc_code(error.code), error.message.clone())
 }
 
 /// Converts a status that a tonic client received. The code `ok` is not an error code, so it becomes `unknown`.
 pub fn from_grpc_status(status: &tonic::Status) -> StatusError {
     let number = u8::try_from(i32::from(status.code())).unwrap_or_default();
-    StatusError::new(from_grpc_number(number).unwrap_or(ErrorCode::Unknown), status.message())
+    StatusError::new(error_code_from_grpc_number(number).unwrap_or(ErrorCode::Unknown), status.message())
 }
 
 #[cfg(test)]
@@ -114,10 +114,13 @@ mod tests {
             (16, "unauthenticated", 401),
         ];
         for (number, name, status) in table {
-            let code = from_grpc_number(number).unwrap();
-            assert_eq!((code.name(), http_status(code).as_u16(), grpc_code(code) as u8), (name, status, number));
+            let code = error_code_from_grpc_number(number).unwrap();
+            assert_eq!(
+                (code.name(), error_code_to_http_status(code).as_u16(), error_code_to_grpc_code(code) as u8),
+                (name, status, number)
+            );
         }
-        assert_eq!(from_grpc_number(0), None);
-        assert_eq!(from_grpc_number(17), None);
+        assert_eq!(error_code_from_grpc_number(0), None);
+        assert_eq!(error_code_from_grpc_number(17), None);
     }
 }

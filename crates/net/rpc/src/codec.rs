@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Number, Value};
 
-use crate::{RequestMemory, metered};
+use crate::{RequestMemoryAccount, metered};
 
 /// The encoding of a call's messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl Codec {
     /// Decodes a message. The `bytes` fields of a protobuf message are slices of `body`. Fails with `invalid_argument` for a malformed
     /// message, and with other codes if the request would use too much memory.
     pub(crate) fn decode<M: prost::Message + Default + DeserializeOwned>(self, body: Bytes) -> Result<M, StatusError> {
-        let memory = RequestMemory::current();
+        let memory = RequestMemoryAccount::current();
         match self {
             Self::Proto => metered::decode_within_memory_limit(body, &memory).map_err(|error| match error.code {
                 ErrorCode::InvalidArgument => StatusError::invalid_argument(format!(
@@ -73,7 +73,7 @@ impl std::io::Write for JsonBuffer {
 /// a map with room for eleven fields.
 const TREE_VALUE_BYTES: usize = 512;
 
-fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemory) -> Result<M, StatusError> {
+fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemoryAccount) -> Result<M, StatusError> {
     // Some editors and shells put a byte order mark before UTF-8 text.
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     if body.is_empty() {

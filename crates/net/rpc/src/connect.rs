@@ -33,10 +33,12 @@ use tracing::error;
 
 use crate::accept::Capabilities;
 use crate::codec::Codec;
-use crate::content_encoding::{ContentEncoding, EncodingError};
+use crate::content_encoding::{BodyDecompressionError, ContentEncoding};
 use crate::metrics::ServerMetrics;
 use crate::router::{HeaderCheck, Route, RpcRouter};
-use crate::{HttpError, RequestContext, RequestMemory, RpcError, Tenancy, Tenants, large_answers, small_gzip};
+use crate::{
+    HttpError, RequestContext, RequestMemoryAccount, RequestTenants, RpcError, TenancyMode, large_answers, small_gzip,
+};
 
 const DIAGNOSTICS_HEADER: HeaderName = HeaderName::from_static("x-pyroscope-collect-diagnostics");
 
@@ -55,7 +57,7 @@ pub(crate) struct Outcome(Arc<AtomicU8>);
 
 impl Outcome {
     pub(crate) fn code(&self) -> Option<ErrorCode> {
-        crate::code::from_grpc_number(self.0.load(Ordering::Relaxed))
+        crate::code::error_code_from_grpc_number(self.0.load(Ordering::Relaxed))
     }
 }
 
@@ -73,7 +75,7 @@ impl std::fmt::Debug for Engine {
 }
 
 impl Engine {
-    pub(crate) fn new(router: RpcRouter, tenancy: Tenancy, body_bytes_max: usize, metrics: ServerMetrics) -> Self {
+    pub(crate) fn new(router: RpcRouter, tenancy: TenancyMode, body_bytes_max: usize, metrics: ServerMetrics) -> Self {
         let compression = CompressionRegistry::new()
             .register(Gzip(GzipProvider::default()))
             .register(OtherEncoding(ContentEncoding::Deflate))
@@ -141,7 +143,7 @@ struct Methods {
     routes: HashMap<&'static str, Route>,
     limits: HashMap<&'static str, Limits>,
     checks: HashMap<&'static str, HeaderCheck>,
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
     metrics: ServerMetrics,
 }
 
@@ -149,7 +151,7 @@ impl Methods {
     fn context(&self, route: &Route, mut context: connectrpc::RequestContext) -> Result<RequestContext, StatusError> {
         let deadline = context.deadline().map(tokio::time::Instant::from_std);
         let headers = std::mem::take(context.headers_mut());
-        let tenants = if route.wants_tenant { self.tenancy.tenants(&headers)? } else { Tenants::none() };
+        let tenants = if route.wants_tenant { self.tenancy.tenants(&headers)? } else { RequestTenants::none() };
         let capabilities = Capabilities::from_headers(&headers).map_err(StatusError::invalid_argument)?;
         let diagnostics = headers.get(DIAGNOSTICS_HEADER);
         Ok(RequestContext {
@@ -293,8 +295,8 @@ fn retry_info(delay: Duration) -> ErrorDetail {
 fn connect_error(error: &StatusError) -> ConnectError {
     let code =
         connectrpc::ErrorCode::from_grpc_code(u32::from(error.code as u8)).unwrap_or(connectrpc::ErrorCode::Unknown);
-    let mut converted =
-        ConnectError::new(code, error.message.clone()).with_http_status(crate::code::http_status(error.code));
+    let mut converted = ConnectError::new(code, error.message.clone())
+        .with_http_status(crate::code::error_code_to_http_status(error.code));
     converted.message = converted.message.filter(|message| !message.is_empty());
     converted
 }
@@ -328,7 +330,7 @@ impl CompressionProvider for Gzip {
     }
 
     fn decompress_with_limit(&self, data: &[u8], max_size: usize) -> Result<Bytes, ConnectError> {
-        crate::gunzip(data, max_size, &RequestMemory::current()).map_err(|error| connect_error(&error))
+        crate::gunzip(data, max_size, &RequestMemoryAccount::current()).map_err(|error| connect_error(&error))
     }
 }
 
@@ -364,9 +366,9 @@ fn streaming_unsupported() -> ConnectError {
 /// decompresses at most one message at a time.
 fn unpack(encoding: ContentEncoding, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
     let plain = encoding.decompress(data, bytes_max).map_err(|error| match error {
-        EncodingError::TooLarge(_) => ConnectError::resource_exhausted(error.to_string()),
+        BodyDecompressionError::TooLarge(_) => ConnectError::resource_exhausted(error.to_string()),
         _ => ConnectError::invalid_argument(error.to_string()),
     })?;
-    RequestMemory::current().reserve_bytes(plain.len()).map_err(|error| connect_error(&error))?;
+    RequestMemoryAccount::current().reserve_bytes(plain.len()).map_err(|error| connect_error(&error))?;
     Ok(plain)
 }

@@ -34,7 +34,7 @@ pub enum ContentEncoding {
 
 /// Why a body cannot be decompressed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum EncodingError {
+pub enum BodyDecompressionError {
     /// The encoding is not supported (415).
     #[error("unknown compression {0:?} in Content-Encoding: supported encodings are {ACCEPTED_ENCODINGS}, or none")]
     Unknown(String),
@@ -46,7 +46,7 @@ pub enum EncodingError {
     Damaged(&'static str),
 }
 
-impl EncodingError {
+impl BodyDecompressionError {
     /// The HTTP status for this error.
     pub fn status(&self) -> StatusCode {
         match self {
@@ -57,12 +57,12 @@ impl EncodingError {
     }
 }
 
-impl From<EncodingError> for HttpError {
-    fn from(error: EncodingError) -> Self {
+impl From<BodyDecompressionError> for HttpError {
+    fn from(error: BodyDecompressionError) -> Self {
         let code = match error {
-            EncodingError::Unknown(_) => ErrorCode::Unimplemented,
-            EncodingError::TooLarge(_) => ErrorCode::ResourceExhausted,
-            EncodingError::Damaged(_) => ErrorCode::InvalidArgument,
+            BodyDecompressionError::Unknown(_) => ErrorCode::Unimplemented,
+            BodyDecompressionError::TooLarge(_) => ErrorCode::ResourceExhausted,
+            BodyDecompressionError::Damaged(_) => ErrorCode::InvalidArgument,
         };
         Self { status: error.status(), error: StatusError::new(code, error.to_string()) }
     }
@@ -71,12 +71,12 @@ impl From<EncodingError> for HttpError {
 /// Decompresses a body to at most `bytes_max` bytes, as its headers specify. An uncompressed body is returned without a copy.
 ///
 /// # Errors
-/// Fails if the encoding is unsupported, the body is invalid, or the output exceeds `bytes_max`. See [`EncodingError`].
-pub fn decompress_body(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, EncodingError> {
+/// Fails if the encoding is unsupported, the body is invalid, or the output exceeds `bytes_max`. See [`BodyDecompressionError`].
+pub fn decompress_body(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, BodyDecompressionError> {
     match ContentEncoding::from_headers(headers)? {
         // A client may declare an encoding even for an empty body.
         Some(encoding) if !body.is_empty() => encoding.decompress(&body, bytes_max),
-        _ if body.len() > bytes_max => Err(EncodingError::TooLarge(bytes_max)),
+        _ if body.len() > bytes_max => Err(BodyDecompressionError::TooLarge(bytes_max)),
         _ => Ok(body),
     }
 }
@@ -86,7 +86,7 @@ impl ContentEncoding {
     ///
     /// # Errors
     /// Fails if an encoding is not supported, or if several are applied on top of each other.
-    pub fn from_headers(headers: &HeaderMap) -> Result<Option<Self>, EncodingError> {
+    pub fn from_headers(headers: &HeaderMap) -> Result<Option<Self>, BodyDecompressionError> {
         let mut found = None;
         for value in headers.get_all(header::CONTENT_ENCODING) {
             let text = String::from_utf8_lossy(value.as_bytes());
@@ -96,10 +96,10 @@ impl ContentEncoding {
                     "gzip" | "x-gzip" => Self::Gzip,
                     "deflate" => Self::Deflate,
                     "zstd" => Self::Zstd,
-                    _ => return Err(EncodingError::Unknown(text.into_owned())),
+                    _ => return Err(BodyDecompressionError::Unknown(text.into_owned())),
                 };
                 if found.replace(encoding).is_some() {
-                    return Err(EncodingError::Unknown(text.into_owned()));
+                    return Err(BodyDecompressionError::Unknown(text.into_owned()));
                 }
             }
         }
@@ -118,9 +118,9 @@ impl ContentEncoding {
     /// Decompresses the whole input. A truncated stream is an error, never a shorter body.
     ///
     /// # Errors
-    /// Fails with [`EncodingError::TooLarge`] if the output exceeds `bytes_max`, and [`EncodingError::Damaged`] if the input is invalid.
-    pub fn decompress(self, compressed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
-        let damaged = EncodingError::Damaged(self.name());
+    /// Fails with [`BodyDecompressionError::TooLarge`] if the output exceeds `bytes_max`, and [`BodyDecompressionError::Damaged`] if the input is invalid.
+    pub fn decompress(self, compressed: &[u8], bytes_max: usize) -> Result<Bytes, BodyDecompressionError> {
+        let damaged = BodyDecompressionError::Damaged(self.name());
         match self {
             Self::Gzip => read(flate2::bufread::MultiGzDecoder::new(compressed), compressed.len(), bytes_max),
             Self::Deflate => return inflate(compressed, bytes_max),
@@ -130,7 +130,7 @@ impl ContentEncoding {
             }),
         }
         .map_err(|_| damaged)?
-        .ok_or(EncodingError::TooLarge(bytes_max))
+        .ok_or(BodyDecompressionError::TooLarge(bytes_max))
     }
 
     /// Compresses a response, favouring speed over size.
@@ -162,8 +162,8 @@ fn read(packed: impl Read, packed_bytes: usize, bytes_max: usize) -> io::Result<
 
 /// The readers of `flate2` treat a truncated zlib stream as complete, so this drives the decompressor directly and checks for the end of
 /// the stream.
-fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
-    let damaged = EncodingError::Damaged("deflate");
+fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, BodyDecompressionError> {
+    let damaged = BodyDecompressionError::Damaged("deflate");
     let mut stream = Decompress::new(has_zlib_header(packed));
     let mut plain = Vec::new();
     loop {
@@ -172,7 +172,7 @@ fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
         let rest = usize::try_from(before.0).ok().and_then(|read| packed.get(read..)).unwrap_or_default();
         let status = stream.decompress_vec(rest, &mut plain, FlushDecompress::None).map_err(|_| damaged.clone())?;
         if plain.len() > bytes_max {
-            return Err(EncodingError::TooLarge(bytes_max));
+            return Err(BodyDecompressionError::TooLarge(bytes_max));
         }
         if status == Status::StreamEnd {
             return Ok(plain.into());
@@ -211,7 +211,7 @@ mod tests {
         }
     }
 
-    fn sent(encoding: &str, body: Vec<u8>, bytes_max: usize) -> Result<Bytes, EncodingError> {
+    fn sent(encoding: &str, body: Vec<u8>, bytes_max: usize) -> Result<Bytes, BodyDecompressionError> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_str(encoding).unwrap());
         decompress_body(&headers, body.into(), bytes_max)
@@ -243,17 +243,17 @@ mod tests {
             let name = if kind == "bare" { "deflate" } else { kind };
             let whole = packed(kind, &TEXT.repeat(400));
             let broken = whole[..whole.len() - 5].to_vec();
-            assert_eq!(sent(name, broken, 1 << 20), Err(EncodingError::Damaged(name)), "{kind}");
-            assert_eq!(sent(name, whole, 9_000), Err(EncodingError::TooLarge(9_000)), "{kind}");
+            assert_eq!(sent(name, broken, 1 << 20), Err(BodyDecompressionError::Damaged(name)), "{kind}");
+            assert_eq!(sent(name, whole, 9_000), Err(BodyDecompressionError::TooLarge(9_000)), "{kind}");
         }
-        assert_eq!(sent("gzip", TEXT.to_vec(), 100), Err(EncodingError::Damaged("gzip")));
+        assert_eq!(sent("gzip", TEXT.to_vec(), 100), Err(BodyDecompressionError::Damaged("gzip")));
     }
 
     #[test]
     fn other_encodings_are_refused_by_name() {
         for unknown in ["br", "snappy", "gzip, gzip", "gzip, br"] {
             let error = sent(unknown, TEXT.to_vec(), 100).unwrap_err();
-            assert_eq!((error.status().as_u16(), &error), (415, &EncodingError::Unknown(unknown.to_owned())));
+            assert_eq!((error.status().as_u16(), &error), (415, &BodyDecompressionError::Unknown(unknown.to_owned())));
             assert!(error.to_string().ends_with("supported encodings are gzip, deflate, zstd, or none"), "{error}");
         }
     }

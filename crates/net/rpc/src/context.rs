@@ -3,13 +3,13 @@
 use http::HeaderMap;
 use tokio::time::Instant;
 
-use crate::Tenants;
+use crate::RequestTenants;
 
 /// The metadata of a request.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// The tenants whose data the request is about.
-    pub tenants: Tenants,
+    pub tenants: RequestTenants,
     /// All request headers.
     pub headers: HeaderMap,
     /// When the client stops waiting, at which point the handler's future is dropped. `None` if there is no deadline.
@@ -22,14 +22,14 @@ pub struct RequestContext {
 
 /// A response message with additional headers.
 #[derive(Clone, Debug, Default)]
-pub struct Reply<M> {
+pub struct ResponseWithHeaders<M> {
     /// The response message.
     pub message: M,
     /// Headers that are sent before the message, in every protocol.
     pub headers: HeaderMap,
 }
 
-impl<M> From<M> for Reply<M> {
+impl<M> From<M> for ResponseWithHeaders<M> {
     fn from(message: M) -> Self {
         Self { message, headers: HeaderMap::new() }
     }

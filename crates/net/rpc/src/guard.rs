@@ -15,32 +15,37 @@ use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
-    AccessGuard, AdmittedRequest, RequestPortInfo, RequiredAccess, TENANT_HEADER, Tenancy, TenantRemovalCheck,
-    translate_datadog_credentials,
+    AccessGuard, AdmittedRequest, RequestRouteAndOrigin, RequiredAccess, TENANT_HEADER, TenancyMode,
+    TenantRemovalDetector, translate_datadog_credentials,
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 
 use crate::content_type::{ContentType, Protocol};
 use crate::service::refuse;
-use crate::{Caller, HttpError, connect};
+use crate::{CallerAddress, HttpError, connect};
 
 /// Gives the authentication code the facts that it needs about a request: whether it has a route, and where it comes from. They are read
 /// from the request's extensions.
 struct RoutedRequest<'a>(&'a Request<Body>);
 
-impl RequestPortInfo for RoutedRequest<'_> {
+impl RequestRouteAndOrigin for RoutedRequest<'_> {
     fn is_routed(&self) -> bool {
         self.0.extensions().get::<MatchedPath>().is_some()
     }
 
     fn check_local(&self) -> Result<(), &'static str> {
-        Caller::check_local(self.0).map_err(|not| not.reason())
+        CallerAddress::check_local(self.0).map_err(|not| not.reason())
     }
 
     /// Returns the client's address. Any client can forge `X-Forwarded-For`, so the address of the connection is always included.
     fn address(&self) -> String {
-        let own = self.0.extensions().get::<Caller>().map(|caller| caller.address.ip().to_string()).unwrap_or_default();
+        let own = self
+            .0
+            .extensions()
+            .get::<CallerAddress>()
+            .map(|caller| caller.address.ip().to_string())
+            .unwrap_or_default();
         let forwarded = self
             .0
             .headers()
@@ -52,23 +57,23 @@ impl RequestPortInfo for RoutedRequest<'_> {
 
 /// The name and address of a caller of the admin API, for audit records. It is stored in the request's extensions.
 #[derive(Clone, Debug)]
-pub struct AdminCaller(pub String);
+pub struct AdminCallerNameAndAddress(pub String);
 
 /// The tenants whose access tokens the caller may manage. `None` for an operator, who is not restricted. The value is stored in the
 /// request's extensions.
 #[derive(Clone, Debug)]
-pub struct ManageableTenants(pub Option<Vec<TenantId>>);
+pub struct TenantsManageableByCaller(pub Option<Vec<TenantId>>);
 
 /// Checks the credentials and permissions of a request, and refuses it if they are insufficient. Otherwise passes it to `next`, with the
 /// tenant header that `guard` chose.
 pub(crate) async fn check(
     guard: &AccessGuard,
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
     mut request: Request<Body>,
     next: Next,
 ) -> Response<Body> {
     if request.uri().path() == "/profiling/v1/input" {
-        translate_datadog_credentials(request.headers_mut(), tenancy == Tenancy::Multi);
+        translate_datadog_credentials(request.headers_mut(), tenancy == TenancyMode::Multi);
     }
     let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
     let AdmittedRequest { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
@@ -88,14 +93,14 @@ pub(crate) async fn check(
     request.extensions_mut().insert(visible_tenants);
     if matches!(access, RequiredAccess::Operator | RequiredAccess::TenantAdmin) {
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
-        let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
+        let actor = AdminCallerNameAndAddress(format!("{name} at {}", RoutedRequest(&request).address()));
         request.extensions_mut().insert(actor);
-        request.extensions_mut().insert(ManageableTenants(own_tenants));
+        request.extensions_mut().insert(TenantsManageableByCaller(own_tenants));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // If an access token is valid for several tenants, the request itself must name the tenant. If it names none, a handler that needs a
     // tenant returns 401. That would suggest a bad token, so the code below replaces the response with one that explains the real cause.
-    let lacks_tenant = tenancy == Tenancy::Multi && caller_name.is_some() && tenants.is_none();
+    let lacks_tenant = tenancy == TenancyMode::Multi && caller_name.is_some() && tenants.is_none();
     let original = lacks_tenant.then(|| (request.method().clone(), request.headers().clone()));
     let headers = request.headers_mut();
     headers.remove(TENANT_HEADER);
@@ -117,11 +122,11 @@ pub(crate) async fn check(
 }
 
 /// Runs the handler, and aborts it with an error if one of the request's tenants is removed in the meantime.
-async fn run_during(lives: &TenantRemovalCheck, request: Request<Body>, next: Next) -> Response<Body> {
+async fn run_during(lives: &TenantRemovalDetector, request: Request<Body>, next: Next) -> Response<Body> {
     let method = request.method().clone();
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
     let mut handler = pin!(next.run(request));
-    let handled = poll_fn(|context| match lives.check() {
+    let handled = poll_fn(|context| match lives.ensure_no_tenant_removed() {
         Ok(()) => handler.as_mut().poll(context).map(Ok),
         Err(error) => Poll::Ready(Err(error)),
     });

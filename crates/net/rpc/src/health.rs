@@ -14,7 +14,7 @@ use tonic_health::pb;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health as HealthRpc, HealthServer};
 
-use crate::{Idempotent, RpcRouter};
+use crate::{MethodIdempotence, RpcRouter};
 
 /// The maximum size of a health request. It is small because any client may call these methods, and a request holds only a service name.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
@@ -59,11 +59,15 @@ impl ServiceHealth {
     /// Returns a router with the method `Check`.
     pub(crate) fn rpc(&self) -> RpcRouter {
         let health = self.clone();
-        let router = RpcRouter::new().unary_without_tenant(CHECK, Idempotent::Yes, move |_, request: CheckRequest| {
-            let status = health.check_status(&request.service);
-            std::future::ready(status.map(|status| CheckResponse { status: status as i32 }))
-        });
-        router.body_limit(CHECK, MESSAGE_BYTES_MAX)
+        let router = RpcRouter::new().with_unary_method_without_tenant(
+            CHECK,
+            MethodIdempotence::Yes,
+            move |_, request: CheckRequest| {
+                let status = health.check_status(&request.service);
+                std::future::ready(status.map(|status| CheckResponse { status: status as i32 }))
+            },
+        );
+        router.with_body_size_limit(CHECK, MESSAGE_BYTES_MAX)
     }
 
     /// Returns the tonic service. The public port uses it only for `Watch`. A gRPC-only port uses it for both `Check` and `Watch`.

@@ -19,13 +19,13 @@ pub struct HttpError {
 impl HttpError {
     /// Creates an error with an explicit status, and derives the error code from that status.
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, error: StatusError::new(code::from_http_status(status), message) }
+        Self { status, error: StatusError::new(code::error_code_from_http_status(status), message) }
     }
 }
 
 impl From<StatusError> for HttpError {
     fn from(error: StatusError) -> Self {
-        Self { status: code::http_status(error.code), error }
+        Self { status: code::error_code_to_http_status(error.code), error }
     }
 }
 

@@ -19,7 +19,7 @@ use futures::FutureExt as _;
 use http::{HeaderMap, HeaderValue, header};
 use http_body::Body as _;
 
-use crate::{HttpError, RequestMemory};
+use crate::{HttpError, RequestMemoryAccount};
 
 /// Answers up to this size are handled on the calling thread.
 pub(crate) const INLINE_BYTES_MAX: usize = 32 << 10;
@@ -46,7 +46,7 @@ pub async fn run_inline_if_small<T: Send + 'static>(
 /// Fails with `internal` if the work panics, or if the process stops.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     // The request's memory stays reserved until the work ends, even if the client has gone.
-    let memory = RequestMemory::current();
+    let memory = RequestMemoryAccount::current();
     flamelake_runtime::spawn_blocking(move || memory.set_current_for_closure(work))
         .await
         .map_err(|error| StatusError::internal(format!("internal error: the response could not be encoded: {error}")))
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
     use crate::connect::Engine;
     use crate::content_encoding::decompress_body;
-    use crate::{Idempotent, RpcRouter, ServerMetrics, Tenancy};
+    use crate::{MethodIdempotence, RpcRouter, ServerMetrics, TenancyMode};
 
     /// A message whose JSON is the id of the thread that wrote it.
     #[derive(Clone, prost::Message, serde::Deserialize)]
@@ -165,10 +165,13 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn only_small_answers_of_writes_are_encoded_on_the_calling_thread() {
         let echo = |_, probe: Probe| async { Ok(probe) };
-        let router =
-            RpcRouter::new().unary("/t.T/Write", Idempotent::No, echo).unary("/t.T/Read", Idempotent::Yes, echo);
+        let router = RpcRouter::new().with_unary_method("/t.T/Write", MethodIdempotence::No, echo).with_unary_method(
+            "/t.T/Read",
+            MethodIdempotence::Yes,
+            echo,
+        );
         let metrics = ServerMetrics::register(&prometheus::Registry::new(), FakeClock::default().to_shared_clock());
-        let engine = Engine::new(router, Tenancy::Single, 1 << 20, metrics);
+        let engine = Engine::new(router, TenancyMode::Single, 1 << 20, metrics);
         let here = format!("\"{:?}\"", thread::current().id());
         for (path, bytes, stays) in [("/t.T/Write", 1, true), ("/t.T/Write", 1 << 16, false), ("/t.T/Read", 1, false)] {
             let request = http::Request::post(path)

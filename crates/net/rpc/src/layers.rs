@@ -20,7 +20,7 @@ use crate::measure::measure;
 use crate::metrics::ServerMetrics;
 use crate::otlp::OtlpContentType;
 use crate::service::refuse;
-use crate::{AllowedHosts, HttpError, Tenancy, browser, connect, guard};
+use crate::{AllowedHosts, HttpError, TenancyMode, browser, connect, guard};
 
 /// The settings of one port.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(crate) struct Layers {
     pub(crate) metrics: ServerMetrics,
     pub(crate) hosts: AllowedHosts,
     pub(crate) guard: Option<AccessGuard>,
-    pub(crate) tenancy: Tenancy,
+    pub(crate) tenancy: TenancyMode,
     pub(crate) otlp_paths: HashSet<&'static str>,
 }
 

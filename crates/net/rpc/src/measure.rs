@@ -36,7 +36,8 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
 
     let response = next(request.map(|body| Body::new(CountedBody::new(body, received)))).instrument(span.clone()).await;
-    let response = match share.as_ref().map(|share| (share.memory().refusal_error(), share.fault())) {
+    let response = match share.as_ref().map(|share| (share.memory().error_if_reservation_was_refused(), share.fault()))
+    {
         Some((Some(error), _)) => replace_with_memory_error(&error, response),
         Some((None, Some(fault))) => replace_with_client_error(fault, response),
         Some((None, None)) | None => response,
@@ -54,7 +55,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
         let labels = [("method", method), ("route", route), ("status_code", status.as_str())];
         let unix_seconds = metrics.clock.unix_nanos() as f64 / 1e9;
         let name = "flamelake_request_duration_seconds";
-        metrics.exemplars.record(name, &labels, &DURATION_SECONDS, elapsed, trace, unix_seconds);
+        metrics.exemplars.record_exemplar(name, &labels, &DURATION_SECONDS, elapsed, trace, unix_seconds);
     }
     let sent = metrics.values.response_bytes.with_label_values(&[method, route]);
     response.map(|body| Body::new(CountedBody::new(body, sent)))
@@ -72,7 +73,7 @@ fn request_span(request: &Request<Body>, method: &'static str, route: &str) -> S
         http.route = route,
         http.response.status_code = Empty,
     );
-    telemetry::continue_trace(&span, |name| request.headers().get(name)?.to_str().ok());
+    telemetry::continue_trace_from_headers(&span, |name| request.headers().get(name)?.to_str().ok());
     span
 }
 
@@ -124,7 +125,7 @@ fn replace_with_client_error(fault: BodyFault, mut response: Response<Body>) -> 
 /// the status that the Connect protocol uses for the same error.
 pub(crate) fn outcome(response: &Response<Body>) -> StatusCode {
     match response.extensions().get::<ErrorCode>() {
-        Some(code) if response.status().is_success() => crate::code::http_status(*code),
+        Some(code) if response.status().is_success() => crate::code::error_code_to_http_status(*code),
         _ => response.status(),
     }
 }

@@ -7,7 +7,7 @@
 use bytes::{Buf, Bytes};
 use flamelake_model::StatusError;
 
-use crate::RequestMemory;
+use crate::RequestMemoryAccount;
 
 /// The estimated bytes of memory that the protobuf decoder allocates for each key, length or number that it reads. It is an average over
 /// the elements of repeated fields. It allows for the fact that such an element needs at least two reads, and that lists grow by doubling.
@@ -28,7 +28,7 @@ fn too_many(what: &str) -> StatusError {
 /// memory.
 struct MeteredBuffer<'a> {
     rest: Bytes,
-    memory: &'a RequestMemory,
+    memory: &'a RequestMemoryAccount,
     /// How many more times the decoder may advance the buffer before memory is reserved again.
     steps_until_charge: usize,
     steps: usize,
@@ -86,7 +86,7 @@ impl Buf for MeteredBuffer<'_> {
 /// Fails with `invalid_argument` if the message is malformed, and with `resource_exhausted` or `unavailable` if it needs too much memory.
 pub fn decode_within_memory_limit<M: prost::Message + Default>(
     body: Bytes,
-    memory: &RequestMemory,
+    memory: &RequestMemoryAccount,
 ) -> Result<M, StatusError> {
     let mut body =
         MeteredBuffer { rest: body, memory, steps_until_charge: STEPS_PER_CHARGE, steps: 0, copied: 0, refused: None };
@@ -101,7 +101,11 @@ pub fn decode_within_memory_limit<M: prost::Message + Default>(
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if it would need too much memory.
-pub fn reserve_memory_for_json(body: &[u8], memory: &RequestMemory, bytes_per_value: usize) -> Result<(), StatusError> {
+pub fn reserve_memory_for_json(
+    body: &[u8],
+    memory: &RequestMemoryAccount,
+    bytes_per_value: usize,
+) -> Result<(), StatusError> {
     // Parsing copies the strings or decodes them from base64, so first reserve the size of the body. The loop below estimates the number of
     // values by counting commas and opening brackets. It also counts those inside strings, but large strings contain few of them.
     memory.reserve_bytes(body.len())?;
@@ -149,7 +153,7 @@ mod tests {
         };
         let body = Bytes::from(message.encode_to_vec());
         let pool = pool(1 << 20);
-        let memory = pool.new_request_memory();
+        let memory = pool.new_account_for_request();
         let read: List = decode_within_memory_limit(body.clone(), &memory).unwrap();
         assert_eq!(read, message);
         assert!(body.as_ptr_range().contains(&read.raw[1].as_ptr()), "not copied");
@@ -164,11 +168,12 @@ mod tests {
         let one = |field: u8| [field << 3 | 2, 0].repeat(8 << 20);
         let nested = [&[0x0a, 0x80, 0x80, 0x80, 0x08][..], &one(1)].concat();
         for body in [one(1), one(2), nested] {
-            let error =
-                decode_within_memory_limit::<List>(Bytes::from(body.clone()), &pool.new_request_memory()).unwrap_err();
+            let error = decode_within_memory_limit::<List>(Bytes::from(body.clone()), &pool.new_account_for_request())
+                .unwrap_err();
             assert_eq!(error.code, ErrorCode::ResourceExhausted);
             assert!(error.message.contains("server.request-bodies-bytes-max"), "{}", error.message);
-            let error = decode_within_memory_limit::<List>(Bytes::from(body), &RequestMemory::unbounded()).unwrap_err();
+            let error =
+                decode_within_memory_limit::<List>(Bytes::from(body), &RequestMemoryAccount::unbounded()).unwrap_err();
             assert!(error.message.contains("more than 8388608 fields"), "{}", error.message);
         }
         assert_eq!(pool.used(), 0);
@@ -177,7 +182,7 @@ mod tests {
     #[test]
     fn json_is_charged_by_its_values() {
         let pool = pool(32 << 20);
-        let charge = |body: &str| reserve_memory_for_json(body.as_bytes(), &pool.new_request_memory(), STEP_BYTES);
+        let charge = |body: &str| reserve_memory_for_json(body.as_bytes(), &pool.new_account_for_request(), STEP_BYTES);
         charge(&format!(r#"{{"texts":["{}"]}}"#, "x".repeat(16 << 20))).unwrap();
         let error = charge(&format!(r#"{{"lists":[{}{{}}]}}"#, "{},".repeat(1 << 20))).unwrap_err();
         assert_eq!(error.code, ErrorCode::ResourceExhausted);

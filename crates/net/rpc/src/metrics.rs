@@ -2,7 +2,7 @@
 
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::memory::MemoryPressure;
-use flamelake_runtime::metrics::{exponential_buckets, start_at_zero};
+use flamelake_runtime::metrics::{exponential_buckets, init_counters_to_zero};
 use flamelake_telemetry::Exemplars;
 use prometheus::{IntCounter, IntGauge, Registry};
 
@@ -46,7 +46,7 @@ impl ServerMetrics {
     /// Registers the metrics.
     pub fn register(registry: &Registry, clock: SharedClock) -> Self {
         let values = Values::register(registry);
-        start_at_zero(&values.memory_refusals, &["request", "requests", "process"]);
+        init_counters_to_zero(&values.memory_refusals, &["request", "requests", "process"]);
         Self { clock, exemplars: Exemplars::default(), values }
     }
 
@@ -58,7 +58,7 @@ impl ServerMetrics {
 
     /// Creates a memory pool for the requests of one or several ports. The pool refuses all reservations while `pressure` reports that the
     /// process is close to its memory limit.
-    pub fn request_pool(&self, bytes_max: usize, pressure: MemoryPressure) -> RequestMemoryPool {
+    pub fn new_request_memory_pool(&self, bytes_max: usize, pressure: MemoryPressure) -> RequestMemoryPool {
         self.values.request_memory_max.set(i64::try_from(bytes_max).unwrap_or(i64::MAX));
         RequestMemoryPool::new(
             bytes_max,

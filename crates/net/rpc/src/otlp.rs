@@ -56,7 +56,7 @@ impl OtlpContentType {
             Ok(ErrorBody { code, message }) => (code::from_name(&code), message),
             Err(_) => (None, String::from_utf8_lossy(&body).into_owned()),
         };
-        let code = code.unwrap_or_else(|| code::from_http_status(parts.status));
+        let code = code.unwrap_or_else(|| code::error_code_from_http_status(parts.status));
         parts.status = http_status(parts.status, code, parts.headers.contains_key(header::RETRY_AFTER));
         if parts.status == StatusCode::BAD_REQUEST && TOO_LARGE.iter().any(|words| message.contains(words)) {
             parts.status = StatusCode::PAYLOAD_TOO_LARGE;
@@ -109,7 +109,7 @@ mod tests {
     async fn http_repeats_the_codes_that_grpc_repeats() {
         let mut repeated = Vec::new();
         for number in 1..=16 {
-            let error = StatusError::new(code::from_grpc_number(number).unwrap(), "why");
+            let error = StatusError::new(code::error_code_from_grpc_number(number).unwrap(), "why");
             let (http, status) = rewritten(HttpError::from(error).into_response()).await;
             assert_eq!((status.code, &status.message[..]), (number.into(), "why"));
             repeated.extend([429, 502, 503, 504].contains(&http).then_some(number));

@@ -17,7 +17,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 use crate::code::{from_grpc_status, to_grpc_status};
-use crate::tls::{PeerTls, PeerTlsConfig};
+use crate::tls::{PeerTlsConfig, PeerTlsConnector};
 
 /// The protocol version that this program sends.
 const PROTOCOL: u32 = 1;
@@ -56,7 +56,7 @@ flamelake_config::section! {
 #[derive(Clone, Debug)]
 pub struct PeerChannels {
     config: Arc<PeerConfig>,
-    tls: Option<Arc<PeerTls>>,
+    tls: Option<Arc<PeerTlsConnector>>,
     channels: Arc<Mutex<HashMap<String, Arc<ChannelPool>>>>,
 }
 
@@ -73,7 +73,7 @@ impl PeerChannels {
     }
 
     /// Makes calls use TLS, or plain text for `None`.
-    pub fn with_tls(mut self, tls: Option<Arc<PeerTls>>) -> Self {
+    pub fn with_tls(mut self, tls: Option<Arc<PeerTlsConnector>>) -> Self {
         self.tls = tls;
         self
     }
@@ -100,7 +100,7 @@ impl PeerChannels {
     }
 
     /// Closes the channels to all addresses for which `is_member` returns false, because their processes have left the cluster.
-    pub fn retain_addresses(&self, is_member: impl Fn(&str) -> bool) {
+    pub fn retain_channels_by_address(&self, is_member: impl Fn(&str) -> bool) {
         self.channels.lock().retain(|address, _| is_member(address));
     }
 
@@ -149,7 +149,7 @@ pub fn build_peer_request<T>(message: T, timeout: Duration) -> Request<T> {
 }
 
 /// Checks the caller's protocol version, and returns the message and the caller's timeout.
-pub fn accept_peer_request<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
+pub fn check_protocol_and_unwrap_request<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
     let header = request.metadata().get(PROTOCOL_HEADER).and_then(|value| value.to_str().ok());
     match header.and_then(|text| text.parse::<u32>().ok()) {
         Some(protocol) if (PROTOCOL_OLDEST..=PROTOCOL).contains(&protocol) => {}
@@ -244,10 +244,13 @@ mod tests {
     #[test]
     fn other_protocols_are_refused_with_the_remedy() {
         let ours = build_peer_request((), Duration::from_secs(3));
-        assert_eq!(accept_peer_request(ours).unwrap().1, Some(Duration::from_secs(3)));
+        assert_eq!(check_protocol_and_unwrap_request(ours).unwrap().1, Some(Duration::from_secs(3)));
         let mut newer = build_peer_request((), Duration::ZERO);
         newer.metadata_mut().insert(PROTOCOL_HEADER, MetadataValue::from(99));
-        assert!(accept_peer_request(newer).unwrap_err().message().contains("one version at a time"));
-        assert_eq!(accept_peer_request(Request::new(())).unwrap_err().code(), tonic::Code::FailedPrecondition);
+        assert!(check_protocol_and_unwrap_request(newer).unwrap_err().message().contains("one version at a time"));
+        assert_eq!(
+            check_protocol_and_unwrap_request(Request::new(())).unwrap_err().code(),
+            tonic::Code::FailedPrecondition
+        );
     }
 }

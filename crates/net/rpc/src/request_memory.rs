@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 
 tokio::task_local! {
-    static CURRENT: RequestMemory;
+    static CURRENT: RequestMemoryAccount;
 }
 
 /// The memory budget for all requests of one or several ports. Clones share it.
@@ -35,14 +35,14 @@ impl RequestMemoryPool {
     }
 
     /// Creates the record of the memory that one request reserves from this pool.
-    pub fn new_request_memory(&self) -> RequestMemory {
+    pub fn new_account_for_request(&self) -> RequestMemoryAccount {
         let share = Share {
             pool: self.clone(),
             bytes: AtomicUsize::new(0),
             refusal: OnceLock::new(),
             charges: Mutex::default(),
         };
-        RequestMemory(Some(Arc::new(share)))
+        RequestMemoryAccount(Some(Arc::new(share)))
     }
 
     /// The limit for all requests together.
@@ -108,9 +108,9 @@ impl Drop for Share {
 
 /// The memory that one request holds. Clones share the reservations, and the memory is released when the last one is dropped.
 #[derive(Clone, Debug)]
-pub struct RequestMemory(Option<Arc<Share>>);
+pub struct RequestMemoryAccount(Option<Arc<Share>>);
 
-impl RequestMemory {
+impl RequestMemoryAccount {
     /// Returns a value that grants every reservation, for code that does not run on behalf of a request.
     pub fn unbounded() -> Self {
         Self(None)
@@ -142,7 +142,7 @@ impl RequestMemory {
     }
 
     /// Keeps `charge`, a reservation in the separate memory budget for queries, until the request is answered.
-    pub fn keep_query_reservation(&self, charge: MemoryReservation) {
+    pub fn hold_query_memory_until_response(&self, charge: MemoryReservation) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(charge);
         }
@@ -157,7 +157,7 @@ impl RequestMemory {
     }
 
     /// Releases `bytes` before the request is answered, for example after a part of a streamed body has been stored.
-    pub fn release(&self, bytes: usize) {
+    pub fn release_bytes(&self, bytes: usize) {
         let Some(share) = &self.0 else { return };
         let left = |held: usize| Some(held.saturating_sub(bytes));
         let held = share.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left).unwrap_or_default();
@@ -165,7 +165,7 @@ impl RequestMemory {
     }
 
     /// Why the request was refused memory, if it was.
-    pub fn refusal_error(&self) -> Option<StatusError> {
+    pub fn error_if_reservation_was_refused(&self) -> Option<StatusError> {
         Some(self.0.as_ref()?.refusal.get()?.status())
     }
 }
@@ -185,7 +185,7 @@ impl Share {
         if own > *max {
             return Err(Refusal::TooLarge { max: *max });
         }
-        if let Some(max) = pressure.exceeded_limit_bytes(bytes as u64) {
+        if let Some(max) = pressure.limit_bytes_if_exceeded(bytes as u64) {
             return Err(Refusal::Pressure { max });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);
@@ -217,16 +217,20 @@ pub(crate) mod tests {
     #[test]
     fn what_never_fits_is_told_from_what_fits_later() {
         let pool = pool(100);
-        let first = pool.new_request_memory();
-        let second = pool.new_request_memory();
+        let first = pool.new_account_for_request();
+        let second = pool.new_account_for_request();
         first.reserve_bytes(60).unwrap();
         assert_eq!(second.reserve_bytes(60).unwrap_err().code, ErrorCode::Unavailable);
         assert_eq!(second.reserve_bytes(101).unwrap_err().code, ErrorCode::ResourceExhausted);
         assert_eq!(pool.used(), 60, "what is refused is not held");
-        assert_eq!(second.refusal_error().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
-        first.release(10);
+        assert_eq!(
+            second.error_if_reservation_was_refused().map(|error| error.code),
+            Some(ErrorCode::Unavailable),
+            "the first"
+        );
+        first.release_bytes(10);
         assert_eq!(pool.used(), 50);
-        first.release(1000);
+        first.release_bytes(1000);
         assert_eq!(pool.used(), 0);
         first.reserve_bytes(60).unwrap();
         let clone = first.clone();
@@ -243,13 +247,13 @@ pub(crate) mod tests {
     #[expect(clippy::disallowed_methods, reason = "it must be another thread")]
     async fn work_finds_the_memory_of_its_request() {
         let pool = pool(10);
-        let taken = pool.new_request_memory().set_current_for_future(async {
-            let memory = RequestMemory::current();
-            std::thread::spawn(|| memory.set_current_for_closure(|| RequestMemory::current().reserve_bytes(11)))
+        let taken = pool.new_account_for_request().set_current_for_future(async {
+            let memory = RequestMemoryAccount::current();
+            std::thread::spawn(|| memory.set_current_for_closure(|| RequestMemoryAccount::current().reserve_bytes(11)))
                 .join()
                 .unwrap()
         });
         assert!(taken.await.is_err());
-        assert!(RequestMemory::current().reserve_bytes(usize::MAX).is_ok(), "no request asks");
+        assert!(RequestMemoryAccount::current().reserve_bytes(usize::MAX).is_ok(), "no request asks");
     }
 }

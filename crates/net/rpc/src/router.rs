@@ -15,11 +15,11 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::Codec;
 use crate::large_answers::{INLINE_BYTES_MAX, leave_async_thread};
-use crate::{Reply, RequestContext, RpcError};
+use crate::{RequestContext, ResponseWithHeaders, RpcError};
 
 /// Whether a method is free of side effects. Only such methods may be called with Connect GET.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Idempotent {
+pub enum MethodIdempotence {
     /// The method only reads.
     Yes,
     /// The method changes something.
@@ -67,30 +67,42 @@ impl RpcRouter {
     }
 
     /// Adds a method. Panics if the path already has a handler, which is a bug.
-    pub fn unary<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
+    pub fn with_unary_method<Req, Resp, F, Fut>(
+        self,
+        path: &'static str,
+        idempotent: MethodIdempotence,
+        handler: F,
+    ) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
         Resp: prost::Message + Serialize + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, StatusError>> + Send + 'static,
     {
-        self.unary_with_headers(path, idempotent, move |context, request| handler(context, request).map_ok(Reply::from))
+        self.with_unary_method_returning_headers(path, idempotent, move |context, request| {
+            handler(context, request).map_ok(ResponseWithHeaders::from)
+        })
     }
 
     /// Adds a method whose responses carry additional headers.
-    pub fn unary_with_headers<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
+    pub fn with_unary_method_returning_headers<Req, Resp, F, Fut>(
+        self,
+        path: &'static str,
+        idempotent: MethodIdempotence,
+        handler: F,
+    ) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
         Resp: prost::Message + Serialize + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<Reply<Resp>, StatusError>> + Send + 'static,
+        Fut: Future<Output = Result<ResponseWithHeaders<Resp>, StatusError>> + Send + 'static,
     {
-        let idempotent = idempotent == Idempotent::Yes;
+        let idempotent = idempotent == MethodIdempotence::Yes;
         self.add(path, Route { handler: Some(erase(idempotent, handler)), idempotent, wants_tenant: true })
     }
 
     /// Adds a query method whose handler returns encoded protobuf. `to_json` converts those bytes for clients that use JSON.
-    pub fn unary_encoded<Req, F, Fut>(
+    pub fn with_unary_method_returning_protobuf_bytes<Req, F, Fut>(
         self,
         path: &'static str,
         to_json: fn(&[u8]) -> Result<Vec<u8>, StatusError>,
@@ -99,12 +111,12 @@ impl RpcRouter {
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
-        Fut: Future<Output = Result<Reply<Vec<u8>>, StatusError>> + Send + 'static,
+        Fut: Future<Output = Result<ResponseWithHeaders<Vec<u8>>, StatusError>> + Send + 'static,
     {
         let erased = move |context, body, codec: Codec| {
             let reply = codec.decode(body).map(|request| handler(context, request));
             let encode = async move {
-                let Reply { message, headers } = reply?.await?;
+                let ResponseWithHeaders { message, headers } = reply?.await?;
                 leave_async_thread().await;
                 Ok((if codec == Codec::Json { to_json(&message)? } else { message }.into(), headers))
             };
@@ -114,19 +126,27 @@ impl RpcRouter {
     }
 
     /// Adds a method that needs no tenant, such as health checks and versions. The tenant header is ignored.
-    pub fn unary_without_tenant<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
+    pub fn with_unary_method_without_tenant<Req, Resp, F, Fut>(
+        self,
+        path: &'static str,
+        idempotent: MethodIdempotence,
+        handler: F,
+    ) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
         Resp: prost::Message + Serialize + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, StatusError>> + Send + 'static,
     {
-        let handler = erase(false, move |context, request| handler(context, request).map_ok(Reply::from));
-        self.add(path, Route { handler: Some(handler), idempotent: idempotent == Idempotent::Yes, wants_tenant: false })
+        let handler = erase(false, move |context, request| handler(context, request).map_ok(ResponseWithHeaders::from));
+        self.add(
+            path,
+            Route { handler: Some(handler), idempotent: idempotent == MethodIdempotence::Yes, wants_tenant: false },
+        )
     }
 
     /// Adds an OTLP method. It also accepts `application/x-protobuf` and `application/protobuf`, and reports errors as OTLP requires.
-    pub fn otlp<Req, Resp, F, Fut>(mut self, path: &'static str, handler: F) -> Self
+    pub fn with_otlp_method<Req, Resp, F, Fut>(mut self, path: &'static str, handler: F) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
         Resp: prost::Message + Serialize + 'static,
@@ -134,7 +154,7 @@ impl RpcRouter {
         Fut: Future<Output = Result<Resp, RpcError>> + Send + 'static,
     {
         self.otlp_paths.insert(path);
-        let handler = erase(false, move |context, request| handler(context, request).map_ok(Reply::from));
+        let handler = erase(false, move |context, request| handler(context, request).map_ok(ResponseWithHeaders::from));
         self.add(path, Route { handler: Some(handler), idempotent: false, wants_tenant: true })
     }
 
@@ -151,13 +171,13 @@ impl RpcRouter {
     }
 
     /// Overrides the port's message size limit for one path. The limit applies before and after decompression.
-    pub fn body_limit(mut self, path: &'static str, bytes_max: usize) -> Self {
+    pub fn with_body_size_limit(mut self, path: &'static str, bytes_max: usize) -> Self {
         self.body_bytes_max.insert(path, bytes_max);
         self
     }
 
     /// Adds a check that can refuse calls to a path by their headers (in gRPC, their metadata) before the message is decoded.
-    pub fn check_headers(mut self, path: &'static str, check: fn(&HeaderMap) -> Result<(), StatusError>) -> Self {
+    pub fn with_header_check(mut self, path: &'static str, check: fn(&HeaderMap) -> Result<(), StatusError>) -> Self {
         self.header_checks.insert(path, check);
         self
     }
@@ -189,7 +209,7 @@ where
     Resp: prost::Message + Serialize + 'static,
     E: Into<RpcError> + 'static,
     F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<Reply<Resp>, E>> + Send + 'static,
+    Fut: Future<Output = Result<ResponseWithHeaders<Resp>, E>> + Send + 'static,
 {
     Arc::new(move |context, body, codec| match codec.decode(body) {
         Ok(request) => handler(context, request)

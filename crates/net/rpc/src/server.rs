@@ -26,8 +26,8 @@ use tracing::{debug, warn};
 use crate::bounded_body::{BodyBudget, BoundedBody};
 use crate::first_bytes::FirstBytesTimeout;
 use crate::request_path::{PathPrefix, PrefixMatch, collapse_slashes};
-use crate::tls::ListenTls;
-use crate::{Caller, ServerConfig, ServerMetrics, browser};
+use crate::tls::ListenerTlsAcceptor;
+use crate::{CallerAddress, ServerConfig, ServerMetrics, browser};
 
 /// The pause after a failed accept, which usually means that the process is out of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
@@ -52,7 +52,7 @@ pub struct Server {
     config: ServerConfig,
     bodies: Arc<BodyBudget>,
     metrics: ServerMetrics,
-    tls: Option<Arc<ListenTls>>,
+    tls: Option<Arc<ListenerTlsAcceptor>>,
 }
 
 /// Why a port cannot be opened.
@@ -125,7 +125,7 @@ impl Server {
 
     /// Serves an existing listener.
     pub fn from_listener(listener: TcpListener, config: ServerConfig, metrics: ServerMetrics) -> io::Result<Self> {
-        let own_pool = || metrics.request_pool(config.bodies_bytes_max, MemoryPressure::unlimited());
+        let own_pool = || metrics.new_request_memory_pool(config.bodies_bytes_max, MemoryPressure::unlimited());
         let pool = config.request_pool.clone().unwrap_or_else(own_pool);
         let bodies = BodyBudget::new(pool, config.body_idle_timeout, config.body_timeout);
         let address = listener.local_addr()?;
@@ -133,7 +133,7 @@ impl Server {
     }
 
     /// Accepts only TLS connections, or only plain text for `None`.
-    pub fn with_tls(mut self, tls: Option<Arc<ListenTls>>) -> Self {
+    pub fn with_tls(mut self, tls: Option<Arc<ListenerTlsAcceptor>>) -> Self {
         self.tls = tls;
         self
     }
@@ -208,7 +208,7 @@ impl Server {
         let bodies = Arc::clone(&self.bodies);
         let tls = self.tls.clone();
         let first_bytes_timeout = self.config.header_read_timeout;
-        let caller = stream.peer_addr().ok().map(Caller::new);
+        let caller = stream.peer_addr().ok().map(CallerAddress::new);
         let site = Site { routes: app, prefix: self.config.path_prefix.clone() };
         async move {
             // With Nagle's algorithm, a small response could wait for the client's delayed acknowledgement.
@@ -257,7 +257,7 @@ struct Site {
 /// Serves all requests of one connection.
 async fn serve_http<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     stream: S,
-    caller: Option<Caller>,
+    caller: Option<CallerAddress>,
     first_bytes_timeout: Duration,
     builder: auto::Builder<TokioExecutor>,
     site: Site,
@@ -285,7 +285,7 @@ async fn serve_http<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
 /// Serves one request. Its body counts against the memory limit until the request is answered.
 async fn serve(
     site: Site,
-    caller: Option<Caller>,
+    caller: Option<CallerAddress>,
     bodies: Arc<BodyBudget>,
     request: Request<Incoming>,
 ) -> Result<Response<Body>, std::convert::Infallible> {
@@ -354,9 +354,9 @@ mod tests {
         assert!(taken.to_string().starts_with("cannot listen on 127.0.0.1:"), "{taken}");
 
         if TcpListener::bind((HERE[0], 0)).await.is_err() {
-            flamelake_testkit::skip(
+            flamelake_testkit::report_skipped_test(
                 "both_families_are_served",
-                flamelake_testkit::SkipKind::Machine,
+                flamelake_testkit::MissingTestPrerequisite::Machine,
                 "no IPv6 on the loopback interface",
             );
             return;

@@ -87,7 +87,7 @@ async fn grpc(engine: Engine, otlp: bool, mut request: Request<Body>, canonical:
 
 /// Returns the code of an error that the engine (the `connectrpc` library) produced without calling a handler.
 fn grpc_status(headers: &HeaderMap) -> Option<ErrorCode> {
-    crate::code::from_grpc_number(headers.get("grpc-status")?.to_str().ok()?.parse().ok()?)
+    crate::code::error_code_from_grpc_number(headers.get("grpc-status")?.to_str().ok()?.parse().ok()?)
 }
 
 fn check_connect_headers(headers: &mut HeaderMap) -> Result<(), HttpError> {

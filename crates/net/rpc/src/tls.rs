@@ -10,8 +10,8 @@ mod validity;
 mod listen;
 mod peer;
 
-pub use config::{AdminTlsConfig, ClientAuth, GrpcTlsConfig, HttpTlsConfig, ListenTlsFiles, PeerTlsConfig};
+pub use config::{AdminTlsConfig, ClientAuth, GrpcTlsConfig, HttpTlsConfig, ListenerTlsFiles, PeerTlsConfig};
 pub use files::TlsError;
-pub use listen::ListenTls;
-pub use peer::PeerTls;
+pub use listen::ListenerTlsAcceptor;
+pub use peer::PeerTlsConnector;
 pub use validity::{CertificateKind, CertificateValidity};

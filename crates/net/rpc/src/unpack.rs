@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flamelake_model::StatusError;
 use flate2::bufread::MultiGzDecoder;
 
-use crate::RequestMemory;
+use crate::RequestMemoryAccount;
 
 /// The initial buffer size if the input gives no size hint.
 const FIRST_BYTES: usize = 64 << 10;
@@ -18,7 +18,7 @@ const RATIO_MAX: usize = 1032;
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if the input is
 /// damaged.
-pub fn gunzip(compressed: &[u8], output_bytes_max: usize, memory: &RequestMemory) -> Result<Bytes, StatusError> {
+pub fn gunzip(compressed: &[u8], output_bytes_max: usize, memory: &RequestMemoryAccount) -> Result<Bytes, StatusError> {
     unpack(MultiGzDecoder::new(compressed), gzip_size(compressed), output_bytes_max, memory)
 }
 
@@ -39,7 +39,7 @@ fn unpack(
     mut packed: impl Read,
     size: Option<usize>,
     max: usize,
-    memory: &RequestMemory,
+    memory: &RequestMemoryAccount,
 ) -> Result<Bytes, StatusError> {
     let too_large = || {
         StatusError::resource_exhausted(format!("decompressed size exceeds limit {max} bytes: send less data at once"))
@@ -87,14 +87,14 @@ mod tests {
         writer.finish().unwrap()
     }
 
-    fn run(packed: &[u8], max: usize, memory: &RequestMemory) -> Result<Bytes, ErrorCode> {
+    fn run(packed: &[u8], max: usize, memory: &RequestMemoryAccount) -> Result<Bytes, ErrorCode> {
         gunzip(packed, max, memory).map_err(|error| error.code)
     }
 
     #[test]
     fn unpacked_bytes_are_charged_once_and_exactly() {
         let pool = pool(2 << 20);
-        let memory = pool.new_request_memory();
+        let memory = pool.new_account_for_request();
         assert_eq!(run(&gzip(&[7; 1 << 20]), 1 << 20, &memory).unwrap().len(), 1 << 20);
         assert_eq!(pool.used(), (1 << 20) + 1);
         assert_eq!(run(&gzip(&[7; 2 << 20]), 8 << 20, &memory), Err(ErrorCode::ResourceExhausted), "the pool");
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn several_members_and_sizes_that_lie_are_read_all_the_same() {
-        let memory = RequestMemory::unbounded();
+        let memory = RequestMemoryAccount::unbounded();
         let members = [gzip(&[1; 300_000]), gzip(b"end")].concat();
         assert_eq!(run(&members, 300_003, &memory).unwrap().len(), 300_003);
         assert_eq!(run(&members, 300_002, &memory), Err(ErrorCode::ResourceExhausted));

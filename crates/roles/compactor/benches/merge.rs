@@ -8,19 +8,19 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SingleIngester};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, StandaloneIngester};
 use flamelake_block::meta::LogRange;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
+use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants};
 use flamelake_config::Limits;
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
-use flamelake_object_storage::{Bucket, BucketDeps};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -55,17 +55,17 @@ impl IngesterAdminApi for NoIngester {
 /// Builds a partition whose stacks follow a power law. One stack in twenty is unique to this block.
 fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     let mut names = StdRng::seed_from_u64(0);
-    let mut frame = FrameBuilder::cpu("bench").start_series(&[]);
+    let mut frame = ProfileFrameBuilder::cpu("bench").start_series(&[]);
     for stack in 0..STACKS {
         let own = if stack % 20 == 0 { number } else { 0 };
         let depth = names.random_range(5..25);
         let frames: Vec<String> =
             (0..depth).map(|level| format!("package.F{}", level * 9 + names.random_range(0..4_u32))).collect();
-        frame = frame.stack(&format!("{};leaf{own}_{stack}", frames.join(";")), &[1]);
+        frame = frame.add_sample(&format!("{};leaf{own}_{stack}", frames.join(";")), &[1]);
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame.build(), &mut stacks);
+    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
     let mut random = StdRng::seed_from_u64(number);
     let series = (0..SERIES).map(|pod| series(pod, profiles, number, &stacks, &mut random)).collect();
     PartitionRows { service_name: format!("bench{service}"), symbols: Arc::new(table.snapshot()), series }
@@ -95,7 +95,8 @@ fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut 
 }
 
 fn bucket(folder: &Path) -> Bucket {
-    Bucket::open_filesystem(folder, "", BucketDeps::default()).expect("the temporary folder is usable")
+    Bucket::open_filesystem(folder, "", BucketClockAndMetricsRegistry::default())
+        .expect("the temporary folder is usable")
 }
 
 fn catalog(bucket: &Bucket) -> Arc<CatalogStore> {
@@ -111,7 +112,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
     for number in 1..=BLOCKS {
         let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
         let range = LogRange::new(LOG, number * 10, number * 10 + 10);
-        let identity = BlockIdentity {
+        let identity = BlockIdAndOrigin {
             ulid: catalog.next_block_id(&state),
             tenant: tenant.clone(),
             level: 0,
@@ -138,7 +139,7 @@ async fn merge(folder: &Path) -> (f64, u64) {
         bucket,
         catalog: Arc::clone(&catalog),
         ownership: Arc::new(OwnsAllTenants),
-        ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
+        ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(NoIngester) as _,
         })),
@@ -154,7 +155,7 @@ async fn merge(folder: &Path) -> (f64, u64) {
     let cpu = cpu_seconds();
     let memory = peak_bytes();
     assert!(
-        compactor.run_merge_job(&tenant, &state, &job).await.expect("the merge succeeds"),
+        compactor.try_merge_into_one_block(&tenant, &state, &job).await.expect("the merge succeeds"),
         "the merge was not committed"
     );
     (cpu_seconds() - cpu, peak_bytes() - memory)

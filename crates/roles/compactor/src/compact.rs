@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_block::meta::{BLOCK_VERSION_WITH_PERIODS, BlockMeta, Ulid};
-use flamelake_catalog::{CATALOG_FORMAT_WITH_SHARDS, CatalogError, CatalogState, CommitOutcome, RemovalReason};
+use flamelake_block::meta::{BLOCK_VERSION_WITH_TIME_PERIODS, BlockMeta, Ulid};
+use flamelake_catalog::{CATALOG_FORMAT_WITH_SHARDS, CatalogCommitOutcome, CatalogError, CatalogState, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpaceLevel;
-use flamelake_query_engine::SourceError;
+use flamelake_query_engine::ProfileSourceError;
 use flamelake_runtime::boxed;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
@@ -24,7 +24,7 @@ use crate::config::{SMALL_MERGES, TENANTS_AT_ONCE};
 use crate::error::MergeError;
 use crate::merge::{KeptRows, MergeJob, MergeOutput, MergedBlock, merge};
 use crate::plan::{
-    BlocksToMerge, MergeTask, PlanLimits, next_change_ns, next_completion_ns, plan_merges, plan_sharded_merges,
+    BlocksToMerge, MergePlanLimits, MergeTask, next_change_ns, next_completion_ns, plan_merges, plan_sharded_merges,
 };
 
 /// Maximum number of commit conflicts in a row. At this limit, the tenant's merges wait for the next round.
@@ -45,7 +45,7 @@ impl Compactor {
     ///
     /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
     #[boxed]
-    pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
+    pub async fn compact_tenant_and_count_merges(&self, tenant: &TenantId) -> Result<usize, MergeError> {
         Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
     }
 
@@ -57,10 +57,12 @@ impl Compactor {
         let mut lost = 0;
         let mut permits_min = 1;
         // Merge only while there is disk space, because the merged block needs space beside its source blocks until those are deleted.
-        while lost < LOST_RACES_MAX && self.may_merge(tenant) && self.deps.bucket.free_space() == FreeSpaceLevel::Enough
+        while lost < LOST_RACES_MAX
+            && self.may_merge(tenant)
+            && self.deps.bucket.free_disk_space_level() == FreeSpaceLevel::Enough
         {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
-            let state = self.deps.catalog.load_without_listing(tenant).await?;
+            let state = self.deps.catalog.load_without_periodic_object_listing(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
@@ -79,7 +81,7 @@ impl Compactor {
             // block by then. The delete can therefore wait for that block.
             let permits = self.permits_for(&state, &first.job).max(permits_min);
             let _permits = self.merge_permits.acquire_many(permits).await;
-            if !self.may_merge(tenant) || self.deps.bucket.free_space() != FreeSpaceLevel::Enough {
+            if !self.may_merge(tenant) || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough {
                 break;
             }
             // Read the pending delete requests after the catalog state, not before. A request applies only to rows that were pushed before
@@ -99,7 +101,7 @@ impl Compactor {
                 permits_min = SMALL_MERGES;
                 continue;
             }
-            match self.run_merge_task(tenant, &state, &task).await {
+            match self.try_commit_merge_task(tenant, &state, &task).await {
                 Ok(true) => {
                     turn.merges += 1;
                     lost = 0;
@@ -111,19 +113,19 @@ impl Compactor {
         Ok(turn)
     }
 
-    fn plan_limits(&self, tenant: &TenantId, is_hourly: bool) -> PlanLimits {
+    fn plan_limits(&self, tenant: &TenantId, is_hourly: bool) -> MergePlanLimits {
         let limits = self.deps.limits.for_tenant(tenant);
-        let retention = if is_hourly { limits.total_retention() } else { limits.retention_period };
-        PlanLimits {
+        let retention = if is_hourly { limits.longest_retention_period() } else { limits.retention_period };
+        MergePlanLimits {
             retention_ns: i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0),
-            ..PlanLimits::from(&self.config)
+            ..MergePlanLimits::from(&self.config)
         }
     }
 
     /// Whether all processes of the cluster can read block format 3. That format is needed to divide blocks by time and to store hourly
     /// sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
-        state.format.max(self.deps.catalog.max_allowed_format()) >= BLOCK_VERSION_WITH_PERIODS
+        state.format.max(self.deps.catalog.max_allowed_catalog_format()) >= BLOCK_VERSION_WITH_TIME_PERIODS
     }
 
     /// Plans the tenant's merges. It leaves out merges whose result would be too large a part of `compactor.retention-size`, the limit on
@@ -156,7 +158,7 @@ impl Compactor {
         }
         let may_cut = self.may_write_version_3(state);
         let [of_singles, of_sums] = [false, true].map(|is_hourly| {
-            let limits = PlanLimits { may_cut, ..self.plan_limits(tenant, is_hourly) };
+            let limits = MergePlanLimits { may_cut, ..self.plan_limits(tenant, is_hourly) };
             plan_sharded_merges(
                 blocks_of(state, is_hourly),
                 excluded,
@@ -197,19 +199,19 @@ impl Compactor {
 
     /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of the
     /// source blocks.
-    pub async fn run_merge_job(
+    pub async fn try_merge_into_one_block(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         job: &BlocksToMerge,
     ) -> Result<bool, MergeError> {
-        self.run_merge_task(tenant, state, &MergeTask::from(job.clone())).await
+        self.try_commit_merge_task(tenant, state, &MergeTask::from(job.clone())).await
     }
 
     /// Runs a merge whose rows may be divided among several result blocks, by shard (a subset of the tenant's services) or by time. A
     /// single commit adds all results. Returns `false` if another commit has already removed one of the source blocks.
     #[boxed]
-    pub async fn run_merge_task(
+    pub async fn try_commit_merge_task(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
@@ -231,7 +233,7 @@ impl Compactor {
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
         // The task writes one block for each combination of a time period and a shard (a subset of the tenant's services).
         let result_count = (task.cuts.len() + 1) << task.split_bits;
-        let ids = (0..result_count).map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
+        let ids = (0..result_count).map(|_| self.deps.catalog.next_block_id_after_replaced_blocks(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
         let merge_job = MergeJob {
             ulids: &ids,
@@ -248,17 +250,17 @@ impl Compactor {
         let results = add.len();
         let bytes = add.iter().map(|meta| meta.bytes).sum::<u64>();
         match self.deps.catalog.replace_blocks(tenant, &job.blocks, add, reason).await? {
-            CommitOutcome::Committed(after) if task.hourly_labels.is_some() => {
+            CatalogCommitOutcome::Committed(after) if task.hourly_labels.is_some() => {
                 self.report_summed_blocks(tenant, job, state, &after).await;
             }
-            CommitOutcome::Committed(_) | CommitOutcome::AlreadyDone(_) => {}
-            CommitOutcome::Invalid { why, .. } => {
+            CatalogCommitOutcome::Committed(_) | CatalogCommitOutcome::AlreadyDone(_) => {}
+            CatalogCommitOutcome::Invalid { why, .. } => {
                 self.metrics.lost_races_total.inc();
                 info!(%tenant, block = %id, %why, "the merged block was discarded, because a concurrent commit changed its source blocks");
                 return Ok(false);
             }
             // This outcome is not expected here. Only a commit that adds rows from a write-ahead log can get it, and merges never do that.
-            CommitOutcome::Rebuild { .. } => return Ok(false),
+            CatalogCommitOutcome::Rebuild { .. } => return Ok(false),
         }
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
         self.metrics.merge_seconds.observe(seconds);
@@ -288,7 +290,7 @@ impl Compactor {
             (_, Some(missing)) => vec![missing],
             // The error cannot be attributed to one source block, so all blocks of the job are excluded from merging.
             (MergeError::Write(_) | MergeError::MixedShards, _) => job.blocks.clone(),
-            (MergeError::Hourly(SourceError::Damaged { missing: false, .. }), _) => job.blocks.clone(),
+            (MergeError::Hourly(ProfileSourceError::Damaged { missing: false, .. }), _) => job.blocks.clone(),
             _ => failed.damaged_block().into_iter().collect(),
         };
         if excluded.is_empty() {
@@ -312,7 +314,7 @@ impl Compactor {
 
     /// Runs one round of merges for all tenants that this compactor is responsible for. A tenant that fails is retried in the next round.
     #[boxed]
-    pub async fn compact_all(&self) {
+    pub async fn compact_all_owned_tenants(&self) {
         self.merge_round().await;
     }
 
@@ -331,7 +333,7 @@ impl Compactor {
                 return false;
             }
         };
-        self.agenda.note_allowed_format(self.deps.catalog.max_allowed_format());
+        self.agenda.note_allowed_format(self.deps.catalog.max_allowed_catalog_format());
         let has_backlog = &AtomicBool::new(false);
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
@@ -362,13 +364,13 @@ impl Compactor {
             return self.take_turn(tenant, self.config.compaction_interval).await;
         }
         let mut facts = self.facts(tenant).await?;
-        let has_room = self.deps.bucket.free_space() == FreeSpaceLevel::Enough;
+        let has_room = self.deps.bucket.free_disk_space_level() == FreeSpaceLevel::Enough;
         if !facts.is_format_2
             && facts.version > 0
             && has_room
-            && self.deps.catalog.max_allowed_format() >= CATALOG_FORMAT_WITH_SHARDS
+            && self.deps.catalog.max_allowed_catalog_format() >= CATALOG_FORMAT_WITH_SHARDS
         {
-            facts = self.record_state(tenant, &*self.deps.catalog.upgrade_to_format_2(tenant).await?);
+            facts = self.record_state(tenant, &*self.deps.catalog.upgrade_catalog_to_format_2(tenant).await?);
             info!(%tenant, version = facts.version, "upgrade done: the catalog has format 2 now, which earlier releases cannot read");
         }
         self.agenda

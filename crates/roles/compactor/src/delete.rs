@@ -21,12 +21,12 @@ use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::StoredDeleteRequest;
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
-use flamelake_wire::deletes::DeleteStatus;
+use flamelake_wire::deletes::DeleteRequestStatus;
 use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
 pub use self::block_rewrite::BlockRewrite;
-pub use self::http::delete_routes;
+pub use self::http::delete_api_routes;
 use self::objects::{DeleteFolder, Rewritten};
 pub use self::request::DeleteRequest;
 use crate::Compactor;
@@ -37,7 +37,11 @@ impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. If all ingesters respond, it also sets the fence:
     /// the position in each write-ahead log up to which the delete applies.
     #[boxed]
-    pub async fn create_delete(&self, tenant: &TenantId, request: &DeleteRequest) -> Result<DeleteStatus, DeleteError> {
+    pub async fn create_delete_request(
+        &self,
+        tenant: &TenantId,
+        request: &DeleteRequest,
+    ) -> Result<DeleteRequestStatus, DeleteError> {
         let max = self.config.deletes_pending_max;
         if self.pending_deletes(tenant).await?.len() >= max {
             return Err(DeleteError::TooMany { max });
@@ -64,24 +68,32 @@ impl Compactor {
     }
 
     /// Reads the status of a delete, and estimates when it will be done.
-    async fn read_status(&self, folder: &DeleteFolder) -> Result<Option<DeleteStatus>, DeleteError> {
-        let wait = self.deps.catalog.delete_delay().saturating_add(self.config.cleanup_interval);
+    async fn read_status(&self, folder: &DeleteFolder) -> Result<Option<DeleteRequestStatus>, DeleteError> {
+        let wait = self.deps.catalog.removed_block_delete_delay().saturating_add(self.config.cleanup_interval);
         let wait_ms = i64::try_from(wait.as_millis()).unwrap_or(i64::MAX);
         Ok(folder.status().await?.map(|status| {
             let done_ms = status.rewritten_at_ms.unwrap_or_else(|| self.now_ms()).saturating_add(wait_ms);
-            DeleteStatus { expected_done_at_ms: status.receipt.is_none().then_some(done_ms), ..status }
+            DeleteRequestStatus { expected_done_at_ms: status.receipt.is_none().then_some(done_ms), ..status }
         }))
     }
 
     /// The status of a delete, or `None` if the id is unknown.
     #[boxed]
-    pub async fn delete_status(&self, tenant: &TenantId, id: Ulid) -> Result<Option<DeleteStatus>, DeleteError> {
+    pub async fn status_of_delete_request(
+        &self,
+        tenant: &TenantId,
+        id: Ulid,
+    ) -> Result<Option<DeleteRequestStatus>, DeleteError> {
         self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, id)).await
     }
 
     /// Returns the status of the tenant's newest `count` delete requests, newest first.
     #[boxed]
-    pub async fn list_deletes(&self, tenant: &TenantId, count: usize) -> Result<Vec<DeleteStatus>, DeleteError> {
+    pub async fn list_delete_requests(
+        &self,
+        tenant: &TenantId,
+        count: usize,
+    ) -> Result<Vec<DeleteRequestStatus>, DeleteError> {
         let mut out = Vec::new();
         for id in DeleteFolder::list(&self.deps.bucket, tenant).await?.keys().rev().take(count) {
             out.extend(self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, *id)).await?);
@@ -91,7 +103,7 @@ impl Compactor {
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
-    pub async fn advance_pending_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
+    pub async fn advance_deletes_and_count_unfinished(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
         let mut pending = 0;
         let mut failed = None;
         for id in self.pending_deletes(tenant).await? {
@@ -158,7 +170,11 @@ impl Compactor {
             match rewritten {
                 Some(rewritten) => apart.extend(rewritten.suspects(&fence, state).iter().map(|meta| meta.ulid)),
                 None => apart.extend(
-                    state.blocks.values().filter(|meta| fence.includes_any_of(&meta.log_ranges)).map(|meta| meta.ulid),
+                    state
+                        .blocks
+                        .values()
+                        .filter(|meta| fence.has_any_rows_before_cutoff(&meta.log_ranges))
+                        .map(|meta| meta.ulid),
                 ),
             }
         }
@@ -168,7 +184,7 @@ impl Compactor {
     /// Advances the delete requests that this process has just accepted. If `includes_all_owned_tenants` is true, also advances the pending
     /// requests of all tenants that this compactor is responsible for.
     #[boxed]
-    pub async fn run_delete_round(&self, includes_all_owned_tenants: bool) {
+    pub async fn advance_delete_requests(&self, includes_all_owned_tenants: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
         if includes_all_owned_tenants {
@@ -187,7 +203,7 @@ impl Compactor {
         // Process one tenant at a time, because rewriting a block without its deleted rows needs as much memory as a merge.
         for tenant in &tenants {
             self.agenda.record_pending_delete(tenant);
-            match self.advance_pending_deletes(tenant).await {
+            match self.advance_deletes_and_count_unfinished(tenant).await {
                 Ok(0) => {
                     self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
                     // The tenant has no pending delete request now, so remove the marker objects that announced its requests. The markers
@@ -197,7 +213,7 @@ impl Compactor {
                     }
                 }
                 Ok(left) => pending += left,
-                // `advance_pending_deletes` has already logged each failure.
+                // `advance_deletes_and_count_unfinished` has already logged each failure.
                 Err(_) => {
                     pending += 1;
                     self.metrics.delete_failures_total.inc();

@@ -7,7 +7,7 @@ use flamelake_block::writer::WriteError;
 use flamelake_catalog::CatalogError;
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_object_storage::StorageError;
-use flamelake_query_engine::SourceError;
+use flamelake_query_engine::ProfileSourceError;
 
 /// Why blocks were not merged.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ pub enum MergeError {
     #[error(
         "cannot convert the old profiles of a block into one sum per hour, because reading their timestamps failed"
     )]
-    Hourly(#[from] SourceError),
+    Hourly(#[from] ProfileSourceError),
     /// The merged block cannot be encoded.
     #[error("cannot write the merged block")]
     Write(#[from] WriteError),

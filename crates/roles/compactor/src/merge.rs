@@ -33,7 +33,7 @@ use flamelake_catalog::DeletePredicate;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, ProfileId, TenantId, TimeRange, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{SymbolSource, SymbolTable};
 use futures::future::BoxFuture;
 
@@ -126,7 +126,7 @@ struct MergedSeries {
 }
 
 /// A set of profiles: for the labels of each series, the sorted profile ids.
-pub type ProfilesBySeries = BTreeMap<Labels, Arc<[ProfileId]>>;
+pub type ProfileIdsBySeries = BTreeMap<Labels, Arc<[ProfileId]>>;
 
 /// Which rows a merge writes.
 #[derive(Clone, Copy, Debug)]
@@ -135,7 +135,7 @@ pub(crate) enum KeptRows<'a> {
     /// The rows that do not match a delete.
     Undeleted(&'a DeletePredicate),
     /// Only the listed profiles. The restore of a backup uses this to copy just the profiles that are missing from the current data.
-    Listed(&'a ProfilesBySeries),
+    Listed(&'a ProfileIdsBySeries),
 }
 
 impl KeptRows<'_> {
@@ -143,7 +143,7 @@ impl KeptRows<'_> {
         match self {
             Self::All => RowFilter::All,
             Self::Undeleted(predicate) => {
-                predicate.deleted_range(block, series).map_or(RowFilter::All, RowFilter::Outside)
+                predicate.time_range_to_delete(block, series).map_or(RowFilter::All, RowFilter::Outside)
             }
             Self::Listed(profiles) => RowFilter::Listed(profiles.get(series).cloned().unwrap_or_default()),
         }
@@ -305,7 +305,7 @@ async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, V
 async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<Arc<dyn SymbolSource>, MergeError> {
     let symbols_of = async |input: &Input| {
         let reader = &readers[input.source];
-        let symbols = reader.symbols(input.part, SymbolDetail::Locations).await;
+        let symbols = reader.read_partition_symbols(input.part, SymbolDetailLevel::Locations).await;
         symbols.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })
     };
     // If the service has only one source partition, keep its symbol table and stack ids. This saves building a new table.
@@ -330,7 +330,7 @@ async fn all_series(
     for (at, input) in inputs.iter().enumerate() {
         let reader = &readers[input.source];
         let failed = |source| MergeError::Read { block: reader.meta().ulid, source };
-        let entries = reader.series(input.part).await.map_err(failed)?;
+        let entries = reader.read_partition_series(input.part).await.map_err(failed)?;
         let ids: Vec<u32> = (0..entries.len() as u32).collect();
         let mut sizes = vec![(0_u64, 0_u64, 0_u64); entries.len()];
         let mut measure = |series: u32, profiles: &[ProfileRow]| {
@@ -340,7 +340,7 @@ async fn all_series(
             *samples += profiles.iter().map(row_samples).sum::<u64>();
         };
         reader
-            .profiles(input.part, &ids, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut measure)
+            .read_profile_rows(input.part, &ids, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut measure)
             .await
             .map_err(failed)?;
         for ((series, entry), (bytes, profiles, samples)) in (0..).zip(entries.iter()).zip(sizes) {

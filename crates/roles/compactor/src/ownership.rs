@@ -17,7 +17,7 @@ pub trait TenantOwnership: Debug + Send + Sync {
     }
 
     /// This process's position among the compactors that share the merges of large tenants. `None` if it works alone.
-    fn seat(&self) -> Option<CompactorPosition> {
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
         None
     }
 
@@ -30,7 +30,7 @@ pub trait TenantOwnership: Debug + Send + Sync {
 
 /// The position of one compactor among all compactors. It runs the tasks for which `task.lane % count == index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CompactorPosition {
+pub struct CompactorIndexAndCount {
     /// The position of this process, from 0.
     pub index: usize,
     /// The number of compactors.

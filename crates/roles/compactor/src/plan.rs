@@ -68,7 +68,7 @@ impl From<BlocksToMerge> for MergeTask {
 
 /// The time windows and size limits by which merges are planned.
 #[derive(Clone, Copy, Debug)]
-pub struct PlanLimits {
+pub struct MergePlanLimits {
     /// The lengths of the time windows whose blocks are merged together, for merge levels 1 and 2, in nanoseconds.
     pub windows_ns: [i64; 2],
     /// How long after its end a merge window counts as complete, in nanoseconds.
@@ -85,7 +85,7 @@ pub struct PlanLimits {
     pub retention_ns: Option<i64>,
 }
 
-impl PlanLimits {
+impl MergePlanLimits {
     /// Maximum total number of partitions (the data of one service in one block) in the source blocks of a merge.
     fn partitions_max(&self) -> usize {
         // A merge may read at most half as many partitions as one block can hold. The margin is needed because the result can have more
@@ -99,7 +99,7 @@ impl PlanLimits {
     }
 }
 
-impl From<&CompactorConfig> for PlanLimits {
+impl From<&CompactorConfig> for MergePlanLimits {
     fn from(config: &CompactorConfig) -> Self {
         let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
         Self {
@@ -119,7 +119,7 @@ impl From<&CompactorConfig> for PlanLimits {
 pub fn plan_merges<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
-    limits: &PlanLimits,
+    limits: &MergePlanLimits,
     now_ns: i64,
 ) -> Vec<BlocksToMerge> {
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(|block| !excluded.contains(&block.ulid)).collect();
@@ -153,7 +153,7 @@ pub fn plan_merges<'a>(
 /// Until then, the merge plan for these blocks stays the same.
 pub(crate) fn next_completion_ns<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
-    limits: &PlanLimits,
+    limits: &MergePlanLimits,
     now_ns: i64,
 ) -> i64 {
     let completions = |block: &'a BlockMeta| {
@@ -165,14 +165,14 @@ pub(crate) fn next_completion_ns<'a>(
 
 /// Returns the Unix time in nanoseconds before which a large, already merged block of a day must not be merged again. Returns `None` for
 /// other blocks. Without this pause, a few late profiles could cause the large block to be rewritten in every round.
-fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
+fn rest_ends_ns(block: &BlockMeta, limits: &MergePlanLimits) -> Option<i64> {
     let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
     let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;
     rests.then(|| written_ns.saturating_add(limits.windows_ns[0]))
 }
 
 /// Groups blocks that are adjacent in time, within the limits on blocks, bytes and partitions.
-fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
+fn groups(candidates: &[&BlockMeta], limits: &MergePlanLimits) -> Vec<Vec<Ulid>> {
     let partitions_max = limits.partitions_max();
     let mut out: Vec<Vec<Ulid>> = Vec::new();
     let mut bytes = u64::MAX;

@@ -1,7 +1,7 @@
 //! Notifies the usage accounting before and after profiles are removed, so that it can count them while they still exist
 //! (docs/design/admin.md#usage).
 
-use flamelake_api::roles::BlockUnderRemoval;
+use flamelake_api::roles::BlockAboutToLoseProfiles;
 use flamelake_block::meta::BlockMeta;
 use flamelake_model::TenantId;
 use futures::future::join_all;
@@ -10,8 +10,10 @@ use crate::Compactor;
 
 /// Returns the ids and time ranges of blocks that are about to be removed, for the component that counts each tenant's usage. Blocks of
 /// hourly sums are left out, because their profiles were counted when they became sums.
-pub(crate) fn describe_blocks_to_remove<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Vec<BlockUnderRemoval> {
-    let describe = |meta: &BlockMeta| BlockUnderRemoval {
+pub(crate) fn describe_blocks_to_remove<'a>(
+    blocks: impl IntoIterator<Item = &'a BlockMeta>,
+) -> Vec<BlockAboutToLoseProfiles> {
+    let describe = |meta: &BlockMeta| BlockAboutToLoseProfiles {
         id: meta.ulid.0,
         min_time_ns: meta.min_time_ns,
         max_time_ns: meta.max_time_ns,
@@ -20,13 +22,13 @@ pub(crate) fn describe_blocks_to_remove<'a>(blocks: impl IntoIterator<Item = &'a
 }
 
 impl Compactor {
-    pub(crate) async fn begin_removal(&self, tenant: &TenantId, blocks: &[BlockUnderRemoval]) {
+    pub(crate) async fn begin_removal(&self, tenant: &TenantId, blocks: &[BlockAboutToLoseProfiles]) {
         if !blocks.is_empty() {
             join_all(self.derived.iter().map(|data| data.before_removal(tenant, blocks))).await;
         }
     }
 
-    pub(crate) async fn end_removal(&self, tenant: &TenantId, blocks: &[BlockUnderRemoval]) {
+    pub(crate) async fn end_removal(&self, tenant: &TenantId, blocks: &[BlockAboutToLoseProfiles]) {
         if !blocks.is_empty() {
             join_all(self.derived.iter().map(|data| data.after_removal(tenant, blocks))).await;
         }

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::{
-    CatalogError, CatalogState, Commit, CommitOutcome, GracePeriodCondition, GracePeriodProgress, RemovalReason,
+    CatalogCommitOutcome, CatalogError, CatalogState, Commit, GracePeriodCondition, GracePeriodProgress, RemovalReason,
 };
-use flamelake_config::{RETENTION_PLAUSIBLE_MIN, format_duration};
+use flamelake_config::{SHORTEST_PLAUSIBLE_RETENTION_PERIOD, format_duration};
 use flamelake_model::{HOUR_MS, TenantId};
 use flamelake_object_storage::FreeSpaceLevel;
 use tracing::{info, warn};
@@ -42,7 +42,8 @@ impl Compactor {
     pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogSummary) -> bool {
         let limits = self.deps.limits.for_tenant(tenant);
         let now_ns = self.deps.clock.unix_nanos();
-        let ages = [(facts.oldest_ns, limits.total_retention()), (facts.oldest_single_ns, limits.retention_period)];
+        let ages =
+            [(facts.oldest_ns, limits.longest_retention_period()), (facts.oldest_single_ns, limits.retention_period)];
         ages.into_iter().any(|(time_ns, retention)| {
             time_ns.is_some_and(|time_ns| time_past_retention(time_ns, retention, now_ns).is_some())
         })
@@ -53,8 +54,8 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<RetentionReport, CatalogError> {
-        let retention = self.deps.limits.for_tenant(tenant).total_retention();
-        let is_disk_full = self.deps.bucket.free_space() < FreeSpaceLevel::Enough;
+        let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();
+        let is_disk_full = self.deps.bucket.free_disk_space_level() < FreeSpaceLevel::Enough;
         let (due, expiry) = self
             .find_overdue_blocks(tenant, state, GracePeriodCondition::Expired, retention, self.grace_period())
             .await?;
@@ -67,7 +68,7 @@ impl Compactor {
 
     /// Returns how long a block stays after it has passed its retention. The grace period is zero if the disk is nearly full.
     pub(crate) fn grace_period(&self) -> Duration {
-        if self.deps.bucket.free_space() < FreeSpaceLevel::Enough {
+        if self.deps.bucket.free_disk_space_level() < FreeSpaceLevel::Enough {
             Duration::ZERO
         } else {
             self.config.retention_grace
@@ -88,7 +89,8 @@ impl Compactor {
         // Decide whether a block has expired unexpectedly. Normally, the compactor notices an expired block within one cleanup interval. If
         // the block expired much earlier, the retention or the clock must have changed. An implausibly short retention always counts as
         // unexpected.
-        let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
+        let is_sudden =
+            |overdue| retention < SHORTEST_PLAUSIBLE_RETENTION_PERIOD || overdue > 2 * self.config.cleanup_interval;
         let expired =
             |meta: &BlockMeta| Some((meta.ulid, is_sudden(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
         let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GracePeriodCondition::Expired);
@@ -114,7 +116,7 @@ impl Compactor {
         }
         let commit = Commit { remove: due, reason: Some(RemovalReason::Expired), ..Commit::default() };
         // The commit fails if a merge has consumed one of the blocks meanwhile. The next round then checks again.
-        let CommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? else { return Ok(0) };
+        let CatalogCommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? else { return Ok(0) };
         info!(%tenant, blocks, "removed blocks that are past their retention");
         Ok(blocks)
     }

@@ -103,7 +103,7 @@ impl Compactor {
 
     /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
-    pub fn with_derived_data(mut self, data: Arc<dyn DerivedDataStore>) -> Self {
+    pub fn with_derived_data_store(mut self, data: Arc<dyn DerivedDataStore>) -> Self {
         self.derived.push(data);
         self
     }
@@ -111,7 +111,7 @@ impl Compactor {
     /// Sets a limit for the total size of all tenants' data. Above `bytes_max`, the oldest blocks are destroyed. The process must be the
     /// compactor of all tenants.
     #[must_use]
-    pub fn with_size_limit(mut self, bytes_max: Option<u64>) -> Self {
+    pub fn with_total_storage_limit(mut self, bytes_max: Option<u64>) -> Self {
         self.stored_bytes_max = bytes_max;
         self
     }
@@ -143,14 +143,14 @@ impl Compactor {
         };
         let deleting = async {
             loop {
-                self.run_delete_round(true).await;
+                self.advance_delete_requests(true).await;
                 let next = self.deps.clock.sleep(self.config.cleanup_interval);
                 let mut next = std::pin::pin!(next);
                 loop {
                     tokio::select! {
                         biased;
                         () = &mut next => break,
-                        () = self.delete_accepted.notified() => self.run_delete_round(false).await,
+                        () = self.delete_accepted.notified() => self.advance_delete_requests(false).await,
                     }
                 }
             }
@@ -245,7 +245,7 @@ impl Compactor {
         let now = self.deps.clock.monotonic();
         if self.agenda.is_sweep_due(tenant, now, self.now_ms())
             || self.deps.catalog.has_pending_grace_periods(tenant, GracePeriodCondition::Unlisted)
-            || self.deps.bucket.free_space() != FreeSpaceLevel::Enough
+            || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough
         {
             return Ok(true);
         }
@@ -288,13 +288,13 @@ impl Compactor {
         // have left.
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
-            let retention = self.deps.limits.for_tenant(tenant).total_retention();
+            let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();
             // Compute the time before which all profiles have expired. Add `compactor.retention-grace` to the retention as a margin,
             // because the timestamps of profiles can be slightly in the future.
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };
-            self.deps.catalog.drop_old_watermarks(tenant, &state, &names, expired_ms).await?;
+            self.deps.catalog.forget_flush_positions_of_departed_ingesters(tenant, &state, &names, expired_ms).await?;
         }
         if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.agenda.require_sweep(tenant))? {
             self.agenda.require_sweep(tenant);

@@ -133,7 +133,7 @@ impl Compactor {
     /// Destroys the files of blocks that were already removed from the catalog, such as the sources of merges. This frees space without
     /// losing history. Returns the state of the catalog.
     async fn destroy_merged_sources(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.deps.catalog.load_without_listing(tenant).await?;
+        let state = self.deps.catalog.load_without_periodic_object_listing(tenant).await?;
         if !state.removed.is_empty() {
             self.deps.catalog.delete_removed_blocks_now(tenant).await?;
         }
@@ -141,7 +141,7 @@ impl Compactor {
     }
 
     fn list_candidates(&self, tenant: &TenantId, state: &CatalogState) -> Vec<Candidate> {
-        let retention = self.deps.limits.for_tenant(tenant).total_retention();
+        let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();
         let now_ns = self.deps.clock.unix_nanos();
         let to_candidate = |meta: &Arc<BlockMeta>| Candidate {
             tenant: tenant.clone(),

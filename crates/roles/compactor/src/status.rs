@@ -10,7 +10,7 @@ use flamelake_api::flamelake::compactor::v1::compactor_service_server::{Compacto
 use flamelake_catalog::Ulid;
 use flamelake_model::TenantId;
 use flamelake_rpc::peer;
-use flamelake_wire::cluster::{CompactorStatus, ExcludedBlock, MergeStatus};
+use flamelake_wire::cluster::{BlockExcludedFromMerging, CompactorStatus, MergeStatus};
 use tonic::{Request, Response, Status};
 
 use crate::Compactor;
@@ -21,7 +21,8 @@ impl Compactor {
         let round = |work: &str| self.metrics.last_round.with_label_values(&[work]).get().saturating_mul(1000);
         let excluded = self.excluded.lock();
         let of_tenant = |(tenant, blocks): (&TenantId, &std::collections::BTreeSet<Ulid>)| {
-            let block = |block: &Ulid| ExcludedBlock { tenant: tenant.to_string(), block: block.to_string() };
+            let block =
+                |block: &Ulid| BlockExcludedFromMerging { tenant: tenant.to_string(), block: block.to_string() };
             blocks.iter().map(block).collect::<Vec<_>>()
         };
         CompactorStatus {
@@ -35,23 +36,24 @@ impl Compactor {
 
 /// Serves the compactor's status on the internal gRPC port.
 #[derive(Debug)]
-pub struct CompactorRpc(Arc<Compactor>);
+pub struct CompactorStatusRpcHandler(Arc<Compactor>);
 
 /// Creates the gRPC service that reports the compactor's status, for `flamelake_rpc::PortRoutes::with_grpc_service`.
-pub fn compactor_service(compactor: Arc<Compactor>) -> CompactorServiceServer<CompactorRpc> {
-    CompactorServiceServer::new(CompactorRpc(compactor))
+pub fn compactor_status_grpc_service(compactor: Arc<Compactor>) -> CompactorServiceServer<CompactorStatusRpcHandler> {
+    CompactorServiceServer::new(CompactorStatusRpcHandler(compactor))
 }
 
 #[tonic::async_trait]
-impl CompactorService for CompactorRpc {
+impl CompactorService for CompactorStatusRpcHandler {
     async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        peer::accept_peer_request(request)?;
+        peer::check_protocol_and_unwrap_request(request)?;
         let CompactorStatus { merges, last_merge_round_ms, last_cleanup_round_ms, excluded } = self.0.status();
         let merge = |merge: MergeStatus| {
             let MergeStatus { tenant, level, blocks, since_ms } = merge;
             v1::Merge { tenant, level, blocks, since_ms }
         };
-        let block = |ExcludedBlock { tenant, block }: ExcludedBlock| v1::ExcludedBlock { tenant, block };
+        let block =
+            |BlockExcludedFromMerging { tenant, block }: BlockExcludedFromMerging| v1::ExcludedBlock { tenant, block };
         Ok(Response::new(v1::StatusResponse {
             merges: merges.into_iter().map(merge).collect(),
             last_merge_round_ms,
@@ -62,7 +64,7 @@ impl CompactorService for CompactorRpc {
 }
 
 /// Returns the route `GET /compactor/status`. Serve it only on the admin port, because it reveals the names of tenants.
-pub fn status_routes(compactor: Arc<Compactor>) -> Router {
+pub fn compactor_status_routes(compactor: Arc<Compactor>) -> Router {
     Router::new()
         .route("/compactor/status", get(async |State(compactor): State<Arc<Compactor>>| Json(compactor.status())))
         .with_state(compactor)

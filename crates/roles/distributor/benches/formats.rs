@@ -20,7 +20,7 @@ use flamelake_distributor::{
 use flamelake_model::{StatusError, TenantId};
 use flamelake_testkit::profile::{gunzip, gzip};
 use flamelake_testkit::wire::varint;
-use flamelake_testkit::{FakeClock, shared_file};
+use flamelake_testkit::{FakeClock, read_shared_test_data_or_skip};
 use tokio::runtime::Runtime;
 
 /// The benchmark uses the same allocator as the server.
@@ -146,10 +146,10 @@ fn contents() -> Vec<(&'static str, &'static str, Read)> {
         ("stacks", "speedscope", by_ingest("name=a.cpu&format=speedscope", speedscope(&stacks))),
     ];
     for (name, file) in [("jfr-cpu", "kafka-cpu"), ("jfr-cpu-lock-alloc", "kafka-cpu-lock-alloc")] {
-        let body = shared_file("formats bench", &format!("corpus/jfr/{file}.jfr.gz"));
+        let body = read_shared_test_data_or_skip("formats bench", &format!("corpus/jfr/{file}.jfr.gz"));
         contents.extend(body.map(|body| (name, "jfr", by_ingest("name=a&format=jfr", body.into()))));
     }
-    let body = shared_file("formats bench", "corpus/otlp/otel-ebpf-profile.pb.bin").map(Bytes::from);
+    let body = read_shared_test_data_or_skip("formats bench", "corpus/otlp/otel-ebpf-profile.pb.bin").map(Bytes::from);
     let otlp = |body: Bytes| -> Read {
         Box::new(move || decode_otlp_export(body.clone(), 1).expect("the benchmark's body is valid"))
     };

@@ -13,7 +13,7 @@ use flamelake_distributor::{
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_testkit::profile::gunzip;
-use flamelake_testkit::{FakeClock, ProfileBuilder, shared_file};
+use flamelake_testkit::{FakeClock, ProfileBuilder, read_shared_test_data_or_skip};
 
 #[derive(Debug)]
 struct NullIngester;
@@ -47,7 +47,7 @@ fn profile(file: &str) -> Vec<u8> {
     let made_up = || {
         ProfileBuilder::cpu().folded_stacks(&(0..500).map(|n| format!("main;a{n};b 1\n")).collect::<String>()).gzip()
     };
-    shared_file(file, &format!("corpus/pprof/{file}.pb.gz")).unwrap_or_else(made_up)
+    read_shared_test_data_or_skip(file, &format!("corpus/pprof/{file}.pb.gz")).unwrap_or_else(made_up)
 }
 
 fn push(c: &mut Criterion) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use flamelake_model::{TenantId, label_name};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_wire::pushes::LabelCount;
+use flamelake_wire::pushes::DistinctLabelValueCount;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cardinality::CardinalitySample;
@@ -261,13 +261,13 @@ struct ExceededLimit {
 }
 
 impl ExceededLimit {
-    fn into_error(self, largest: Option<LabelCount>) -> PushError {
+    fn into_error(self, largest: Option<DistinctLabelValueCount>) -> PushError {
         let Self { reason, active, new, max } = self;
         let (what, key, advice) = match reason {
             DiscardReason::ServiceLimit => ("services", "max_services_per_tenant", "keep ids out of service_name"),
             _ => ("series", "max_global_series_per_tenant", "give labels fewer values"),
         };
-        let cause = largest.map_or_else(String::new, |LabelCount { name, values, is_estimate }| {
+        let cause = largest.map_or_else(String::new, |DistinctLabelValueCount { name, values, is_estimate }| {
             let about = if is_estimate { "about " } else { "" };
             format!("; the label with the most values is {name} ({about}{values})")
         });

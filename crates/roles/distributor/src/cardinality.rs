@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_wire::pushes::{ActiveCount, Cardinality};
+use flamelake_wire::pushes::{ActiveCountWithLimit, IngestionCardinalityReport};
 use serde::{Deserialize, Serialize};
 
 use crate::label_values::ValueSample;
@@ -22,7 +22,10 @@ pub(crate) struct CardinalitySample {
 
 /// Merges the summaries of all distributors into one report of active series and label values. `parts` has one list per distributor, with
 /// one entry per tenant. Limits are reported only for a single tenant.
-pub(crate) fn merge_samples(parts: Vec<Vec<CardinalitySample>>, distributors_missing: usize) -> Cardinality {
+pub(crate) fn merge_samples(
+    parts: Vec<Vec<CardinalitySample>>,
+    distributors_missing: usize,
+) -> IngestionCardinalityReport {
     let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
     let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
         let of_tenant = |tenant: usize| {
@@ -38,9 +41,9 @@ pub(crate) fn merge_samples(parts: Vec<Vec<CardinalitySample>>, distributors_mis
         .for_each(|(name, own)| values.entry(name).or_default().merge(&own));
     let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
     labels.sort_by_key(|label| std::cmp::Reverse(label.values));
-    let services = ActiveCount { active: services, limit: limits[0] };
-    let series = ActiveCount { active: series, limit: limits[1] };
-    Cardinality { services, series, thread_series, empty_series, labels, distributors_missing }
+    let services = ActiveCountWithLimit { active: services, limit: limits[0] };
+    let series = ActiveCountWithLimit { active: series, limit: limits[1] };
+    IngestionCardinalityReport { services, series, thread_series, empty_series, labels, distributors_missing }
 }
 
 /// Estimates the size of the union of several sets. The size of the largest set is exact, and the sampled hashes estimate how much the

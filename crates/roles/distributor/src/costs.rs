@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use flamelake_model::{TenantId, TenantLives};
-use flamelake_wire::pushes::Cost;
+use flamelake_wire::pushes::ServiceIngestionTotals;
 
 use crate::per_tenant::PerTenant;
 
@@ -15,8 +15,8 @@ const OTHER: &str = "other";
 /// The costs of all services, by tenant.
 #[derive(Debug)]
 pub(crate) struct Costs {
-    /// The totals by service name. The field `Cost::service_name` stays empty here, and is filled in when the costs are listed.
-    tenants: PerTenant<HashMap<String, Cost>>,
+    /// The totals by service name. The field `ServiceIngestionTotals::service_name` stays empty here, and is filled in when the costs are listed.
+    tenants: PerTenant<HashMap<String, ServiceIngestionTotals>>,
 }
 
 impl Costs {
@@ -29,7 +29,7 @@ impl Costs {
         let mut services = services.lock();
         let name = if services.len() < SERVICES_MAX || services.contains_key(service) { service } else { OTHER };
         if !services.contains_key(name) {
-            services.insert(name.to_owned(), Cost::default());
+            services.insert(name.to_owned(), ServiceIngestionTotals::default());
         }
         let Some(cost) = services.get_mut(name) else { return };
         cost.profiles += 1;
@@ -39,16 +39,19 @@ impl Costs {
     }
 
     /// The costs of a tenant's services, sorted by bytes in descending order.
-    pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Cost> {
+    pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<ServiceIngestionTotals> {
         let Some(services) = self.tenants.get(tenant) else { return Vec::new() };
-        let named = |(name, cost): (&String, &Cost)| Cost { service_name: name.clone(), ..*cost };
+        let named = |(name, cost): (&String, &ServiceIngestionTotals)| ServiceIngestionTotals {
+            service_name: name.clone(),
+            ..*cost
+        };
         let costs = services.lock().iter().map(named).collect();
         sum_by_service(costs)
     }
 }
 
 /// Adds up the costs that have the same service name, and sorts the result by bytes in descending order.
-pub(crate) fn sum_by_service(mut costs: Vec<Cost>) -> Vec<Cost> {
+pub(crate) fn sum_by_service(mut costs: Vec<ServiceIngestionTotals>) -> Vec<ServiceIngestionTotals> {
     costs.sort_by(|a, b| a.service_name.cmp(&b.service_name));
     costs.dedup_by(|next, sum| {
         if next.service_name == sum.service_name {

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use flamelake_formats::otlp::UndecodedExportRequest;
 use flamelake_formats::{
-    DecodeLimits, DecodedBody, Format, FormatError, IngestQueryParams, ProfileContent, PushSeries, decode,
+    DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams, ProfileContent, ProfileFileFormat, PushSeries,
+    decode_profile_body,
 };
 use flamelake_model::label_name;
-use flamelake_pprof::{FieldValue, append_field};
+use flamelake_pprof::{ProtobufFieldValue, append_field};
 use prost::Message as _;
 
 use crate::otlp;
@@ -21,11 +22,11 @@ const TIME_NANOS: u32 = 9;
 pub fn decode_profile_file(
     body: &Bytes,
     content_type: &str,
-    declared_format: Option<Format>,
+    declared_format: Option<ProfileFileFormat>,
     request_params: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
-    let (plain, is_json) = match decode(body, content_type, declared_format, request_params, limits) {
+) -> Result<DecodedRequestBody, FormatError> {
+    let (plain, is_json) = match decode_profile_body(body, content_type, declared_format, request_params, limits) {
         Err(FormatError::Otlp { plain, is_json }) => (plain, is_json),
         other => return other,
     };
@@ -39,7 +40,7 @@ pub fn decode_profile_file(
         .map_err(|error| FormatError::Malformed(error.message))?;
     let apply =
         |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
-    Ok(DecodedBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })
+    Ok(DecodedRequestBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })
 }
 
 /// Applies the sender's service name, labels and time to an OTLP series. Other labels from the file are kept.
@@ -55,7 +56,7 @@ fn apply_request_params(mut series: PushSeries, source: &IngestQueryParams) -> P
     for profile in series.profiles.iter_mut().filter(|_| source.is_now) {
         let mut pprof = std::mem::take(&mut profile.content).into_pprof().to_vec();
         // In protobuf, the last occurrence of a field wins, so appending overrides the time.
-        append_field(&mut pprof, TIME_NANOS, FieldValue::Int(source.from_ns as u64));
+        append_field(&mut pprof, TIME_NANOS, ProtobufFieldValue::Int(source.from_ns as u64));
         profile.content = ProfileContent::Pprof(pprof.into());
     }
     series

@@ -13,10 +13,10 @@ use axum::routing::any;
 use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_config::Limits;
-use flamelake_formats::{DecodedBody, Format, FormatError, IngestQueryParams, PushSeries};
+use flamelake_formats::{DecodedRequestBody, FormatError, IngestQueryParams, ProfileFileFormat, PushSeries};
 use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
-use flamelake_rpc::content_encoding::{self, EncodingError};
-use flamelake_rpc::{HttpError, RpcError, Tenancy};
+use flamelake_rpc::content_encoding::{self, BodyDecompressionError};
+use flamelake_rpc::{HttpError, RpcError, TenancyMode};
 use flamelake_wire::pushes::IngestResponse;
 use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
@@ -30,7 +30,7 @@ use crate::refusals::DiscardReport;
 use crate::report::PushReport;
 
 /// The routes of `/ingest` for the public port.
-pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
+pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: TenancyMode) -> Router {
     let handler = any(move |request: Request| {
         let distributor = Arc::clone(&distributor);
         async move {
@@ -65,10 +65,10 @@ struct Rejection {
 }
 
 impl Distributor {
-    async fn ingest(&self, tenancy: Tenancy, request: Request) -> Result<IngestResponse, HttpError> {
+    async fn ingest(&self, tenancy: TenancyMode, request: Request) -> Result<IngestResponse, HttpError> {
         let (parts, body) = request.into_parts();
         let tenants = tenancy.tenants(&parts.headers)?;
-        let tenant = tenants.single_for_write()?;
+        let tenant = tenants.single_tenant_for_write()?;
         if parts.method != Method::POST {
             return Err(HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "send profiles with POST"));
         }
@@ -77,7 +77,7 @@ impl Distributor {
         // Parse the query string a first time, only to learn the service name. If the body is refused, the refusal is reported under that
         // service. Errors in the query string are reported below.
         let named = query::parse(parts.uri.query().unwrap_or_default(), content_type, 0);
-        let service = named.map(|(source, _)| source.service().to_owned()).unwrap_or_default();
+        let service = named.map(|(source, _)| source.service_name().to_owned()).unwrap_or_default();
         let body = self.receive_body(tenant, &service, body, &parts.headers, &limits).await?;
         let body = self.decompress_body(tenant, &service, body, &parts.headers, &limits).await?;
         let now_ns = self.clock.unix_nanos();
@@ -96,14 +96,14 @@ impl Distributor {
                 )
             })?;
         let bytes = body.len() as u64;
-        let DecodedBody { mut series, mut idle, skipped, mut warnings } =
+        let DecodedRequestBody { mut series, mut idle, skipped, mut warnings } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in series.iter_mut().chain(&mut idle) {
             // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
             // that it does not count against the limit on labels.
-            one.labels.retain(|(name, value)| name != label_name::DELTA || value != "true");
+            one.labels.retain(|(name, value)| name != label_name::DELTA_COMPUTATION_ENABLED || value != "true");
             if is_average && one.label(label_name::SNAPSHOT_SAMPLE_TYPES).is_empty() {
                 one.labels.push((label_name::SNAPSHOT_SAMPLE_TYPES.to_owned(), ALL_TYPES.to_owned()));
             }
@@ -131,21 +131,21 @@ impl Distributor {
         &self,
         tenant: &TenantId,
         source: IngestQueryParams,
-        format: Option<Format>,
+        format: Option<ProfileFileFormat>,
         content_type: &str,
         body: Bytes,
         limits: &Limits,
-    ) -> Result<DecodedBody, HttpError> {
+    ) -> Result<DecodedRequestBody, HttpError> {
         let bytes = body.len() as u64;
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
             let text =
                 "the server is already processing too much profile data (distributor.inflight-bytes-max); try again";
             let reason = DiscardReason::InflightBytes;
-            let service = source.service();
+            let service = source.service_name();
             self.metrics.record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service, message: text });
             HttpError::from(StatusError::new(ErrorCode::ResourceExhausted, text))
         })?;
-        let service = source.service().to_owned();
+        let service = source.service_name().to_owned();
         let is_stacks_only = is_stacks_only(format, content_type);
         let content_type = content_type.to_owned();
         let limits = decode_limits(limits);
@@ -219,7 +219,7 @@ impl Distributor {
         let work = move || content_encoding::decompress_body(&headers, body, max);
         self.workers.decode(tenant, bytes, work).await?.map_err(|error| {
             let reason = match &error {
-                EncodingError::TooLarge(_) => DiscardReason::BodySizeLimitExceeded,
+                BodyDecompressionError::TooLarge(_) => DiscardReason::BodySizeLimitExceeded,
                 _ => DiscardReason::MalformedProfile,
             };
             let status = error.status();
@@ -250,9 +250,12 @@ async fn discard(body: &mut Body) {
 
 /// Whether the body is in a format that has only stacks and their counts, such as folded text. This is also assumed if no format is
 /// declared. Refused profiles get status 400 in these formats, and 422 in the others.
-fn is_stacks_only(format: Option<Format>, content_type: &str) -> bool {
+fn is_stacks_only(format: Option<ProfileFileFormat>, content_type: &str) -> bool {
     match format {
-        Some(format) => matches!(format, Format::Folded | Format::Lines | Format::Tree | Format::Trie),
+        Some(format) => matches!(
+            format,
+            ProfileFileFormat::Folded | ProfileFileFormat::Lines | ProfileFileFormat::Tree | ProfileFileFormat::Trie
+        ),
         None => !content_type.contains("multipart/form-data"),
     }
 }

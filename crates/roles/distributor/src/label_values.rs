@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use flamelake_model::empty_profile::is_hidden_label;
-use flamelake_wire::pushes::LabelCount;
+use flamelake_wire::pushes::DistinctLabelValueCount;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -51,8 +51,8 @@ impl ValueSample {
         (self.hashes.difference(&part.hashes).count() as u64) << self.zeros
     }
 
-    pub(crate) fn count_for(&self, name: &str) -> LabelCount {
-        LabelCount { name: name.to_owned(), values: self.count(), is_estimate: self.zeros > 0 }
+    pub(crate) fn count_for(&self, name: &str) -> DistinctLabelValueCount {
+        DistinctLabelValueCount { name: name.to_owned(), values: self.count(), is_estimate: self.zeros > 0 }
     }
 
     fn insert(&mut self, hash: u64) {
@@ -97,7 +97,7 @@ impl LabelValues {
     }
 
     /// Returns the label with the most values.
-    pub(crate) fn largest(&self) -> Option<LabelCount> {
+    pub(crate) fn largest(&self) -> Option<DistinctLabelValueCount> {
         self.0.iter().max_by_key(|(_, values)| values.both.count()).map(|(name, values)| values.both.count_for(name))
     }
 

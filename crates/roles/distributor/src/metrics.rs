@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_model::usage_group::{OTHER_GROUP, UsageGroup};
-use flamelake_telemetry::OTHER_TENANTS;
+use flamelake_model::usage_group::{FALLBACK_USAGE_GROUP_NAME, UsageGroup};
+use flamelake_telemetry::OTHER_TENANTS_LABEL_VALUE;
 use parking_lot::{Mutex, RwLock};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -145,7 +145,10 @@ impl Metrics {
             usage_groups: Arc::default(),
             refusals: Arc::new(refusals),
         };
-        flamelake_runtime::metrics::export(registry, Box::new(CounterExporter(metrics.clone(), own)));
+        flamelake_runtime::metrics::register_metrics_collector(
+            registry,
+            Box::new(CounterExporter(metrics.clone(), own)),
+        );
         metrics
     }
 
@@ -181,14 +184,14 @@ impl Metrics {
         match counted {
             Some(counted) if counted == life => return tenant.as_str(),
             Some(_) => self.drop_ended_lives(),
-            None if is_full => return OTHER_TENANTS,
+            None if is_full => return OTHER_TENANTS_LABEL_VALUE,
             None => {}
         }
         let mut known = self.tenants.write();
         if known.len() < self.tenants_max {
             known.insert(tenant.clone(), life);
         }
-        if known.contains_key(tenant) { tenant.as_str() } else { OTHER_TENANTS }
+        if known.contains_key(tenant) { tenant.as_str() } else { OTHER_TENANTS_LABEL_VALUE }
     }
 
     pub(crate) fn record_received(&self, tenant: &TenantId, bytes: u64) {
@@ -226,12 +229,12 @@ impl Metrics {
     /// label values, so their number is limited. Groups beyond the limit count as `other`.
     fn each_group(&self, tenant: &TenantId, groups: &[UsageGroup], mut count: impl FnMut(&str)) {
         if groups.is_empty() {
-            return count(OTHER_GROUP);
+            return count(FALLBACK_USAGE_GROUP_NAME);
         }
         let tenant = self.label(tenant);
         for group in groups {
             let has_counter = self.usage_groups.lock().admit(tenant, &group.name);
-            count(if has_counter { &group.name } else { OTHER_GROUP });
+            count(if has_counter { &group.name } else { FALLBACK_USAGE_GROUP_NAME });
         }
     }
 

@@ -2,10 +2,10 @@
 //! request. The messages are decoded by [`flamelake_formats::otlp`].
 
 use bytes::Bytes;
-use flamelake_formats::DecodedBody;
-use flamelake_formats::otlp::{MemoryBudget, UndecodedExportRequest, decode};
+use flamelake_formats::DecodedRequestBody;
+use flamelake_formats::otlp::{MemoryBudget, UndecodedExportRequest, decode_export_request};
 use flamelake_model::StatusError;
-use flamelake_rpc::{RequestMemory, metered};
+use flamelake_rpc::{RequestMemoryAccount, metered};
 use http::HeaderMap;
 
 /// The header that states the OTLP profiles version. The name is in lower case, as gRPC metadata requires.
@@ -14,7 +14,7 @@ const SUPPORTED: &str = "1";
 /// Maximum length of a header value that is quoted in an error message.
 const CHARS_MAX: usize = 32;
 
-struct RequestBudget(RequestMemory);
+struct RequestBudget(RequestMemoryAccount);
 
 impl MemoryBudget for RequestBudget {
     fn decode<M: prost::Message + Default>(&self, bytes: Bytes) -> Result<M, String> {
@@ -31,8 +31,8 @@ pub(crate) fn decode_batch(
     raw: &UndecodedExportRequest,
     is_newest: bool,
     now_ns: i64,
-) -> Result<DecodedBody, StatusError> {
-    decode(raw, is_newest, now_ns, &RequestBudget(RequestMemory::current()))
+) -> Result<DecodedRequestBody, StatusError> {
+    decode_export_request(raw, is_newest, now_ns, &RequestBudget(RequestMemoryAccount::current()))
 }
 
 /// Refuses unsupported versions and malformed version headers before the body is decoded.

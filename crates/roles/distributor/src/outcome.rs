@@ -116,7 +116,7 @@ fn counts_for_usage_groups(reason: DiscardReason) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_config::{FromText as _, Limits};
+    use flamelake_config::{ConfigValueType as _, Limits};
     use flamelake_model::TenantId;
     use flamelake_model::usage_group::UsageGroups;
     use flamelake_testkit::FakeClock;

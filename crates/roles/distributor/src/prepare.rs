@@ -18,7 +18,7 @@ use flamelake_formats::ProfileContent;
 use flamelake_model::source_map::ScriptFrame;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_pprof::{DecodeError, Language, ProfileDecoder, SamplesByLabels, sanitise_type_part};
+use flamelake_pprof::{DecodeError, Language, ProfileDecoder, SamplesGroupedByLabels, sanitise_profile_type_part};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
@@ -171,7 +171,7 @@ impl Pipeline<'_> {
     /// The second half of the steps: repairs and normalises an admitted profile, and encodes it for the ingesters.
     fn convert(&mut self, admitted: &AdmittedProfile) -> Result<PreparedProfile, NotStored> {
         let AdmittedProfile { time_ns, decision, language } = admitted;
-        self.decoder.repair(*language, &self.job.labels);
+        self.decoder.repair_profiler_quirks(*language, &self.job.labels);
         self.drop_types()?;
         let samples = self.normalise(decision)?;
         // An empty profile only records that a process was idle. If a rule or a limit refuses it, no data is lost, so the client gets no
@@ -305,7 +305,7 @@ impl Pipeline<'_> {
     /// Merges equal samples and returns how many remain. Negative values count as 0.
     fn normalise(&mut self, decision: &SamplingDecision) -> Result<usize, NotStored> {
         if *decision == SamplingDecision::Stripped {
-            self.decoder.collapse_to_totals();
+            self.decoder.replace_samples_with_totals();
         }
         let samples = self.decoder.normalise();
         let negatives = self.decoder.count_negative_values();
@@ -326,12 +326,12 @@ impl Pipeline<'_> {
     }
 
     /// Splits the profile into series by the labels of its samples.
-    fn split(&self) -> Result<SamplesByLabels, NotStored> {
+    fn split(&self) -> Result<SamplesGroupedByLabels, NotStored> {
         Ok(self.decoder.group_samples_by_labels(&self.job.labels)?)
     }
 
     /// Applies the relabelling rules to each series. The profile still counts as one received profile, however many series are dropped.
-    fn relabel(&mut self, split: &mut SamplesByLabels) -> Result<(), NotStored> {
+    fn relabel(&mut self, split: &mut SamplesGroupedByLabels) -> Result<(), NotStored> {
         let before = split.groups.len();
         split.groups.retain_mut(|group| self.request.rules.relabel_series(&mut group.labels));
         let dropped = before - split.groups.len();
@@ -345,7 +345,11 @@ impl Pipeline<'_> {
     }
 
     /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server may set these labels.
-    fn check_labels(&mut self, split: &mut SamplesByLabels, decision: &SamplingDecision) -> Result<(), NotStored> {
+    fn check_labels(
+        &mut self,
+        split: &mut SamplesGroupedByLabels,
+        decision: &SamplingDecision,
+    ) -> Result<(), NotStored> {
         let limits = self.request.limits.labels;
         let mut shed = 0;
         let states = self.states();
@@ -354,7 +358,7 @@ impl Pipeline<'_> {
             // lists the sample types that queries average over time.
             set(&mut group.labels, label_name::SNAPSHOT_SAMPLE_TYPES, None);
             if *decision == SamplingDecision::Stripped {
-                set(&mut group.labels, label_name::STRIPPED_BY_SAMPLING, Some("true"));
+                set(&mut group.labels, label_name::STACKS_DROPPED_BY_SAMPLING, Some("true"));
             }
             if limits.sanitizes {
                 self.tally.sanitized += labels::sanitize(&mut group.labels)?;
@@ -381,14 +385,14 @@ impl Pipeline<'_> {
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
         let declared = Some(label(label_name::SNAPSHOT_SAMPLE_TYPES)).filter(|declared| !declared.is_empty());
-        let declared = declared.or_else(|| self.decoder.is_go_snapshot().then_some(ALL_TYPES))?;
-        let types = self.decoder.sample_types().map(|(kind, _)| sanitise_type_part(&kind).into_owned());
+        let declared = declared.or_else(|| self.decoder.is_go_custom_snapshot_profile().then_some(ALL_TYPES))?;
+        let types = self.decoder.sample_types().map(|(kind, _)| sanitise_profile_type_part(&kind).into_owned());
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }
 
     /// Removes sample labels that are never stored because they carry no useful information, applies `drop_thread_labels`, and truncates
     /// long values. It runs before the labels are checked, so that the removed labels do not count against limits.
-    fn tidy_sample_labels(&self, split: &mut SamplesByLabels) {
+    fn tidy_sample_labels(&self, split: &mut SamplesGroupedByLabels) {
         let limits = &self.request.limits;
         let unwanted = SampleLabelFilter::unwanted(&self.job.labels, limits.drops_thread_labels);
         for group in &mut split.groups {
@@ -399,7 +403,7 @@ impl Pipeline<'_> {
 
     /// Checks the tenant's limits on active series and services. Near the series limit, it removes labels such as `thread.id`. Series that
     /// then have equal labels are merged when the profile is encoded.
-    fn limit_series(&mut self, split: &mut SamplesByLabels, samples: usize) -> Result<(), NotStored> {
+    fn limit_series(&mut self, split: &mut SamplesGroupedByLabels, samples: usize) -> Result<(), NotStored> {
         let tenant = &self.request.tenant;
         let limits = self.request.limits.series;
         let thread_labels = SampleLabelFilter::dispensable(&self.job.labels);
@@ -424,11 +428,16 @@ impl Pipeline<'_> {
         let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
-        let content = self.decoder.identifying_bytes();
+        let content = self.decoder.bytes_that_identify_content();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 
-    fn encode(&mut self, split: &SamplesByLabels, id: ProfileId, samples: usize) -> Result<PreparedProfile, NotStored> {
+    fn encode(
+        &mut self,
+        split: &SamplesGroupedByLabels,
+        id: ProfileId,
+        samples: usize,
+    ) -> Result<PreparedProfile, NotStored> {
         let mut frames = self.decoder.into_profile_frames(split, id)?;
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
             frames.iter_mut().for_each(|frame| version.write_into(frame));

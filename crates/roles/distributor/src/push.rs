@@ -77,7 +77,7 @@ impl Distributor {
         let recording_span = recording_span(&jobs);
         jobs.extend(idle);
         if jobs.is_empty() {
-            return Err(StatusError::from_coded(&PushError::NoProfiles).into());
+            return Err(StatusError::from_error_with_code(&PushError::NoProfiles).into());
         }
         self.check_stored_bytes(tenant, &limits, &jobs)?;
         let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
@@ -98,7 +98,7 @@ impl Distributor {
             let message = error.to_string();
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
-            return Err(StatusError::from_coded(&error).into());
+            return Err(StatusError::from_error_with_code(&error).into());
         }
         let sizes = Vec::from_iter(prepared.iter().map(|result| match result {
             Ok(Some(profile)) => Some(profile.bytes),
@@ -142,7 +142,7 @@ impl Distributor {
             tenant,
             DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message },
         );
-        Err(StatusError::from_coded(&PushError::Rejected { reason, message }))
+        Err(StatusError::from_error_with_code(&PushError::Rejected { reason, message }))
     }
 
     /// Reserves the estimated uncompressed size of the profiles until the push is answered.
@@ -158,7 +158,7 @@ impl Distributor {
             let profiles = jobs.len() as u64;
             let refused = DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message };
             self.metrics.record_discarded(&request.tenant, refused);
-            let status = StatusError::from_coded(&PushError::Rejected { reason, message });
+            let status = StatusError::from_error_with_code(&PushError::Rejected { reason, message });
             RpcError { status, retry_after: Some(BUSY_RETRY_AFTER) }
         })
     }

@@ -1,6 +1,6 @@
 //! The relabelling rules of a push: the default rules and the tenant's own (docs/compatibility/ingest.md#relabelling).
 
-use flamelake_config::{BuiltInRulesPosition, Limits};
+use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
 use flamelake_model::label_name;
 use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelRules};
 
@@ -19,16 +19,16 @@ impl PushRules {
     pub(crate) fn new(limits: &Limits, default: &RelabelRules) -> Self {
         let own = limits.ingestion_relabeling_rules.clone();
         let series = match limits.ingestion_relabeling_default_rules_position {
-            BuiltInRulesPosition::First => vec![default.clone(), own],
-            BuiltInRulesPosition::Last => vec![own, default.clone()],
-            BuiltInRulesPosition::Disabled => vec![own],
+            BuiltInRelabelRulesPosition::First => vec![default.clone(), own],
+            BuiltInRelabelRulesPosition::Last => vec![own, default.clone()],
+            BuiltInRelabelRulesPosition::Disabled => vec![own],
         };
         Self { series, sample_types: limits.sample_type_relabeling_rules.clone() }
     }
 
     /// Relabels a series. Returns `false` if a rule drops it.
     pub(crate) fn relabel_series(&self, labels: &mut Vec<(String, String)>) -> bool {
-        self.series.iter().all(|rules| rules.apply(labels))
+        self.series.iter().all(|rules| rules.relabel_and_report_if_kept(labels))
     }
 
     /// Whether the tenant has no rules for sample types.
@@ -42,7 +42,7 @@ impl PushRules {
         labels.retain(|(name, _)| name != label_name::SAMPLE_TYPE && name != label_name::SAMPLE_UNIT);
         labels.push((label_name::SAMPLE_TYPE.to_owned(), kind.to_owned()));
         labels.push((label_name::SAMPLE_UNIT.to_owned(), unit.to_owned()));
-        self.sample_types.apply(&mut labels)
+        self.sample_types.relabel_and_report_if_kept(&mut labels)
     }
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
     let kind = label_name::SAMPLE_TYPE;
     let godeltaprof = "godeltaprof_(.+)";
     RelabelRules::new([
-        replace(&[name], godeltaprof, label_name::DELTA, "false"),
+        replace(&[name], godeltaprof, label_name::DELTA_COMPUTATION_ENABLED, "false"),
         replace(&[name], godeltaprof, NAME_REPLACED, "$0"),
         replace(&[name], godeltaprof, name, "$1"),
         replace(&[name, kind], "wall/cpu", NAME_REPLACED, "wall"),
@@ -71,7 +71,7 @@ pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_config::FromText as _;
+    use flamelake_config::ConfigValueType as _;
 
     use super::*;
 
@@ -80,7 +80,7 @@ mod tests {
         text.split_whitespace().map(pair).collect()
     }
 
-    fn rules(own: &str, position: BuiltInRulesPosition) -> PushRules {
+    fn rules(own: &str, position: BuiltInRelabelRulesPosition) -> PushRules {
         let limits = Limits {
             ingestion_relabeling_rules: RelabelRules::from_text(own).unwrap(),
             ingestion_relabeling_default_rules_position: position,
@@ -98,7 +98,7 @@ mod tests {
 
     #[test]
     fn everybody_has_the_rules_of_old_names() {
-        let all = rules("", BuiltInRulesPosition::First);
+        let all = rules("", BuiltInRelabelRulesPosition::First);
         check(
             &all,
             "__name__=godeltaprof_memory a=b",
@@ -106,15 +106,19 @@ mod tests {
         );
         check(&all, "__name__=wall __type__=cpu", "__name__=process_cpu __name_replaced__=wall __type__=cpu");
         check(&all, "__name__=wall __type__=wall", "__name__=wall __type__=wall");
-        check(&rules("", BuiltInRulesPosition::Disabled), "__name__=godeltaprof_memory", "__name__=godeltaprof_memory");
+        check(
+            &rules("", BuiltInRelabelRulesPosition::Disabled),
+            "__name__=godeltaprof_memory",
+            "__name__=godeltaprof_memory",
+        );
     }
 
     #[test]
     fn own_rules_run_before_or_after() {
         let own = "[{action: drop, source_labels: [__name__], regex: memory}]";
-        check(&rules(own, BuiltInRulesPosition::First), "__name__=godeltaprof_memory", "dropped");
+        check(&rules(own, BuiltInRelabelRulesPosition::First), "__name__=godeltaprof_memory", "dropped");
         check(
-            &rules(own, BuiltInRulesPosition::Last),
+            &rules(own, BuiltInRelabelRulesPosition::Last),
             "__name__=godeltaprof_memory",
             "__delta__=false __name__=memory __name_replaced__=godeltaprof_memory",
         );

@@ -53,7 +53,7 @@ impl PushReport {
                 continue;
             };
             // The rate limit refuses the whole request, so it is reported once.
-            let is_rate_error = error.reason() == Some(DiscardReason::RateLimited);
+            let is_rate_error = error.discard_reason() == Some(DiscardReason::RateLimited);
             if !(is_rate_error && has_rate_error) {
                 report.failed.push((name, error));
             }
@@ -76,7 +76,8 @@ impl PushReport {
     /// Like [`PushReport::into_result`], but succeeds if some profiles were stored and all others were refused permanently. It then returns
     /// the number of refused profiles and the error message.
     pub(crate) fn into_partial_result(self) -> Result<Option<(usize, String)>, RpcError> {
-        let is_refused = |error: &PushError| error.reason().is_some() || error.code() == ErrorCode::InvalidArgument;
+        let is_refused =
+            |error: &PushError| error.discard_reason().is_some() || error.code() == ErrorCode::InvalidArgument;
         let is_partial = self.has_stored && self.errors().all(|error| is_refused(error) && !error.is_transient());
         let refused = self.failed.len();
         match self.into_result() {

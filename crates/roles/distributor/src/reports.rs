@@ -11,9 +11,9 @@ use axum::{Json, Router};
 use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, Broadcaster, from_json, to_json};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
-use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_rpc::{HttpError, TenancyMode};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_wire::pushes::{CostList, RefusalList};
+use flamelake_wire::pushes::{IngestionTotalsByService, RefusalList};
 use http::HeaderMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -51,13 +51,13 @@ impl BroadcastHandler for Distributor {
 #[derive(Clone)]
 struct Reports {
     members: Arc<dyn Broadcaster>,
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
     clock: SharedClock,
 }
 
 /// Returns the routes for the reports on discarded profiles, costs and cardinality. The tools of `/mcp` call them too, to explain why they
 /// find no profiles.
-pub fn report_routes(distributors: Arc<dyn Broadcaster>, tenancy: Tenancy, clock: SharedClock) -> Router {
+pub fn push_statistics_routes(distributors: Arc<dyn Broadcaster>, tenancy: TenancyMode, clock: SharedClock) -> Router {
     Router::new()
         .route("/api/v1/discarded", get(discarded))
         .route("/api/v1/costs", get(costs))
@@ -98,7 +98,7 @@ async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result
 }
 
 async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
-    let join = |parts: Vec<Vec<Vec<_>>>, distributors_missing| CostList {
+    let join = |parts: Vec<Vec<Vec<_>>>, distributors_missing| IngestionTotalsByService {
         services: sum_by_service(parts.concat().concat()),
         distributors_missing,
     };

@@ -25,8 +25,8 @@ use crate::shard_rates::ShardRates;
 /// Maximum number of ingesters that are tried for one encoded profile.
 const INGESTERS_MAX: usize = 3;
 
-/// The dependencies of [`RoutedIngesters`].
-pub struct RouteDeps {
+/// The dependencies of [`IngesterRouter`].
+pub struct IngesterRouterDeps {
     /// Finds the ingesters for a service in the ring.
     pub members: Arc<dyn IngestersForPushes>,
     /// The source of time for measuring the rates of services.
@@ -37,21 +37,21 @@ pub struct RouteDeps {
     pub registry: Registry,
 }
 
-impl std::fmt::Debug for RouteDeps {
+impl std::fmt::Debug for IngesterRouterDeps {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("IngesterRouterDeps")
     }
 }
 
 /// Accepts encoded profiles through the same API as a single ingester, and routes each to the right ingester of a cluster.
-pub struct RoutedIngesters {
+pub struct IngesterRouter {
     members: Arc<dyn IngestersForPushes>,
     tenant_rates: ShardRates,
     service_rates: ShardRates,
     passed_on: IntCounterVec,
 }
 
-impl std::fmt::Debug for RoutedIngesters {
+impl std::fmt::Debug for IngesterRouter {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("IngesterRouter")
     }
@@ -94,10 +94,10 @@ impl Candidates {
     }
 }
 
-impl RoutedIngesters {
+impl IngesterRouter {
     /// Creates the router.
-    pub fn new(config: &DistributorConfig, deps: RouteDeps) -> Self {
-        let RouteDeps { members, clock, distributors, registry } = deps;
+    pub fn new(config: &DistributorConfig, deps: IngesterRouterDeps) -> Self {
+        let IngesterRouterDeps { members, clock, distributors, registry } = deps;
         let passed_on = IntCounterVec::named(
             "flamelake_distributor_frames_passed_on_total",
             "Frames sent to another ingester because the first one refused them, by the reason.",
@@ -136,7 +136,7 @@ impl RoutedIngesters {
             let (service, time_ns) = match ProfileFrame::peek_header(&frame) {
                 Ok(header) => (header.service_name.to_owned(), header.time_ns),
                 Err(error) => {
-                    outcomes[at] = Some(Err(StatusError::from_coded(&error)));
+                    outcomes[at] = Some(Err(StatusError::from_error_with_code(&error)));
                     continue;
                 }
             };
@@ -245,7 +245,7 @@ pub(crate) fn to_client_error(outcome: Outcome) -> Outcome {
 }
 
 #[async_trait]
-impl IngesterAppendApi for RoutedIngesters {
+impl IngesterAppendApi for IngesterRouter {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
         self.members.wait_until_writable().await;
         let tenant = request.tenant.clone();

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use flamelake_api::push::v1::{PushRequest, PushResponse};
-use flamelake_formats::DecodedBody;
-use flamelake_formats::otlp::{ExportResponse, PartialSuccess, UndecodedExportRequest};
+use flamelake_formats::DecodedRequestBody;
+use flamelake_formats::otlp::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::{Idempotent, RequestContext, RequestMemory, RpcError, RpcRouter};
+use flamelake_rpc::{MethodIdempotence, RequestContext, RequestMemoryAccount, RpcError, RpcRouter};
 use prost::Message as _;
 
 use crate::declarations::report_cumulative;
@@ -27,10 +27,10 @@ const EXPORTS: [&str; 3] = [
 pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max: usize) -> RpcRouter {
     let push = Arc::clone(&distributor);
     let router = router
-        .unary(PUSH, Idempotent::No, move |context, request: PushRequest| {
+        .with_unary_method(PUSH, MethodIdempotence::No, move |context, request: PushRequest| {
             let distributor = Arc::clone(&push);
             async move {
-                let tenant = context.tenants.single_for_write()?;
+                let tenant = context.tenants.single_tenant_for_write()?;
                 let batch = PushBatch::from(request);
                 // Unlike OTLP, this response has no field for a warning, so the returned text is not used.
                 report_cumulative(&distributor.metrics, tenant, &batch.series);
@@ -38,13 +38,13 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
                 Ok(PushResponse {})
             }
         })
-        .body_limit(PUSH, body_bytes_max);
+        .with_body_size_limit(PUSH, body_bytes_max);
     EXPORTS.into_iter().fold(router, |router, path| {
         let distributor = Arc::clone(&distributor);
         router
-            .otlp(path, move |context, request| export(Arc::clone(&distributor), context, request))
-            .body_limit(path, body_bytes_max)
-            .check_headers(path, otlp::check_version)
+            .with_otlp_method(path, move |context, request| export(Arc::clone(&distributor), context, request))
+            .with_body_size_limit(path, body_bytes_max)
+            .with_header_check(path, otlp::check_version)
     })
 }
 
@@ -54,13 +54,13 @@ async fn export(
     distributor: Arc<Distributor>,
     context: RequestContext,
     request: UndecodedExportRequest,
-) -> Result<ExportResponse, RpcError> {
-    let tenant = context.tenants.single_for_write()?;
+) -> Result<OtlpExportResponse, RpcError> {
+    let tenant = context.tenants.single_tenant_for_write()?;
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
     let is_newest = otlp::has_version_header(&context.headers);
     // The blocking thread does not inherit the record of the request's memory use, so pass it along.
-    let memory = RequestMemory::current();
+    let memory = RequestMemoryAccount::current();
     let batch = flamelake_runtime::spawn_blocking(move || {
         memory.set_current_for_closure(|| otlp::decode_batch(&request, is_newest, now_ns))
     })
@@ -69,7 +69,10 @@ async fn export(
         StatusError::internal("internal error: the task that converts OTLP profiles panicked or was cancelled")
     })?;
     // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
-    if let Some(error) = RequestMemory::current().refusal_error().filter(|error| error.code == ErrorCode::Unavailable) {
+    if let Some(error) = RequestMemoryAccount::current()
+        .error_if_reservation_was_refused()
+        .filter(|error| error.code == ErrorCode::Unavailable)
+    {
         return Err(error.into());
     }
     let batch = batch.inspect_err(|error| {
@@ -79,16 +82,15 @@ async fn export(
             .metrics
             .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });
     })?;
-    let DecodedBody { series, idle, .. } = batch;
+    let DecodedRequestBody { series, idle, .. } = batch;
     let warning = report_cumulative(&distributor.metrics, tenant, &series);
     let refused = distributor.push_decoded(tenant, series, idle).await?.into_partial_result()?;
     // OTLP expresses a warning as a partial success without rejected profiles.
     let partial_success =
-        refused.or(warning.map(|warning| (0, warning.to_owned()))).map(|(profiles, error_message)| PartialSuccess {
-            rejected_profiles: i64::try_from(profiles).unwrap_or(i64::MAX),
-            error_message,
+        refused.or(warning.map(|warning| (0, warning.to_owned()))).map(|(profiles, error_message)| {
+            OtlpPartialSuccess { rejected_profiles: i64::try_from(profiles).unwrap_or(i64::MAX), error_message }
         });
-    Ok(ExportResponse { partial_success })
+    Ok(OtlpExportResponse { partial_success })
 }
 
 /// Decodes an OTLP export without a server. The benchmarks use it.

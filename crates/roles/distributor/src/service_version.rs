@@ -55,7 +55,7 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use flamelake_testkit::FrameBuilder;
+    use flamelake_testkit::ProfileFrameBuilder;
 
     fn labels(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
         pairs.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect()
@@ -66,7 +66,7 @@ mod tests {
         let labels = labels(&[("service_git_ref", "v\"1"), ("service_repository", "https://r")]);
         let version = ServiceVersion::from_labels(&labels).unwrap();
         assert_eq!(version.json("abc"), r#"{"repository":"https://r","git_ref":"v\"1","build_id":"abc"}"#);
-        let mut frame = FrameBuilder::cpu("s").folded_stacks("a 1").build();
+        let mut frame = ProfileFrameBuilder::cpu("s").folded_stacks("a 1").build();
         version.write_into(&mut frame);
         let build_id = frame.strings.get(frame.mappings[0].build_id);
         assert_eq!(build_id, r#"{"repository":"https://r","git_ref":"v\"1"}"#);

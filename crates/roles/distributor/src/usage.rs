@@ -3,7 +3,7 @@
 
 use flamelake_config::Limits;
 use flamelake_formats::ProfileContent;
-use flamelake_model::usage_group::{SamplingRules, UsageGroup, UsageGroups};
+use flamelake_model::usage_group::{UsageGroup, UsageGroupSamplingRules, UsageGroups};
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -13,7 +13,7 @@ use crate::labels;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageRules {
     groups: UsageGroups,
-    sampling: SamplingRules,
+    sampling: UsageGroupSamplingRules,
 }
 
 /// What sampling does with a profile.
@@ -69,7 +69,7 @@ fn annotation(group: &str, probability: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_config::FromText as _;
+    use flamelake_config::ConfigValueType as _;
 
     use super::*;
 
@@ -77,7 +77,8 @@ mod tests {
     fn about_the_share_is_kept_and_always_the_same() {
         let limits = Limits {
             distributor_usage_groups: UsageGroups::from_text("{a: '{service_name=\"a\"}'}").unwrap(),
-            distributor_sampling: SamplingRules::from_text("{usage_groups: {a: {probability: 0.3}}}").unwrap(),
+            distributor_sampling: UsageGroupSamplingRules::from_text("{usage_groups: {a: {probability: 0.3}}}")
+                .unwrap(),
             ..Limits::default()
         };
         let rules = UsageRules::new(&limits);

@@ -13,7 +13,7 @@ use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
 
 const FRAMES: u32 = 2_000;
@@ -45,10 +45,10 @@ fn frames(count: u32, pods: u32) -> Vec<Bytes> {
     let frame = |number: u32| {
         let pod = format!("pod-{}", number % pods);
         let mut frame =
-            FrameBuilder::cpu("bench").id_from_number(u128::from(number) + 1).start_series(&[("pod", &pod)]);
+            ProfileFrameBuilder::cpu("bench").id_from_number(u128::from(number) + 1).start_series(&[("pod", &pod)]);
         for stack in 0..50 {
-            frame = frame.stack(&format!("main;serve;handle{stack};work"), &[1]);
-            frame = frame.stack(&format!("main;serve;of{number};leaf{stack}"), &[2]);
+            frame = frame.add_sample(&format!("main;serve;handle{stack};work"), &[1]);
+            frame = frame.add_sample(&format!("main;serve;of{number};leaf{stack}"), &[2]);
         }
         let mut bytes = Vec::new();
         frame.build().encode(&mut bytes);

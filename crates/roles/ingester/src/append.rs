@@ -73,11 +73,11 @@ pub(crate) async fn append(shared: &Arc<IngesterState>, request: AppendRequest) 
 
 /// Makes one attempt to write the request to the log that is currently open.
 async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Result<AppendResult, StatusError> {
-    let to_status = |error: IngesterError| StatusError::from_coded(&error);
+    let to_status = |error: IngesterError| StatusError::from_error_with_code(&error);
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
-    shared.bucket.check_free_space().map_err(|error| StatusError::from_coded(&error))?;
+    shared.bucket.check_free_space().map_err(|error| StatusError::from_error_with_code(&error))?;
     let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let journal = shared.journal();
     // Before writing, make sure that the tenant's catalog directs queries to this ingester. Without that entry (a mark), a query could miss
@@ -156,7 +156,7 @@ fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> Frame
         Ok(header) => header,
         Err(source) => {
             let error = IngesterError::Frame { tenant: batch.tenant.clone(), source };
-            return FrameState::Settled(Err(StatusError::from_coded(&error)));
+            return FrameState::Settled(Err(StatusError::from_error_with_code(&error)));
         }
     };
     match shared.dedup.begin(shared.dedup_key(&batch.tenant, header.service_name, header.id)) {
@@ -205,7 +205,7 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),
             _ => None,
         };
-        let outcome = result.map_err(|error| StatusError::from_coded(&error));
+        let outcome = result.map_err(|error| StatusError::from_error_with_code(&error));
         let now = shared.clock.monotonic();
         for ticket in batch.tickets {
             match &outcome {
@@ -216,6 +216,7 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
         (outcome, sealed)
     };
     let task = tokio::spawn(work.in_current_span());
-    let failed = |_| (Err(StatusError::from_coded(&IngesterError::TaskFailed { what: "the log writer" })), None);
+    let failed =
+        |_| (Err(StatusError::from_error_with_code(&IngesterError::TaskFailed { what: "the log writer" })), None);
     task.await.unwrap_or_else(failed)
 }

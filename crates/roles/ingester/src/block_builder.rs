@@ -36,7 +36,12 @@ impl BlockBuilder {
 
     /// Adds the tenant's encoded profiles from one log segment. The segments of a log must be added in ascending order. A profile that is
     /// in two logs is added once.
-    pub fn add(&mut self, log_name: &str, segment_number: u64, frames: &[Bytes]) -> Result<(), IngesterError> {
+    pub fn add_log_segment(
+        &mut self,
+        log_name: &str,
+        segment_number: u64,
+        frames: &[Bytes],
+    ) -> Result<(), IngesterError> {
         let tenant = &self.own.tenant;
         let mut scratch = AppendBuffers::default();
         for bytes in frames {
@@ -49,14 +54,14 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// Returns the memory used by the rows that were added since the last call of [`take_blocks`](Self::take_blocks).
+    /// Returns the memory used by the rows that were added since the last call of [`encode_and_drain_blocks`](Self::encode_and_drain_blocks).
     pub fn buffered_bytes(&self) -> u64 {
         self.head.memory.used_bytes()
     }
 
     /// Encodes the rows that were added since the last call as blocks, and frees them. If an earlier call returned blocks, `state` must
     /// already record their log segments as stored.
-    pub fn take_blocks(
+    pub fn encode_and_drain_blocks(
         &self,
         catalog: &CatalogStore,
         state: &CatalogState,

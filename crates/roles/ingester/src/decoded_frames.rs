@@ -40,12 +40,12 @@ impl DecodedBudget {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_testkit::FrameBuilder;
+    use flamelake_testkit::ProfileFrameBuilder;
 
     use super::*;
 
     fn frame() -> Arc<ProfileFrame> {
-        Arc::new(FrameBuilder::cpu("a").start_series(&[]).stack("main;work", &[1]).build())
+        Arc::new(ProfileFrameBuilder::cpu("a").start_series(&[]).add_sample("main;work", &[1]).build())
     }
 
     #[test]

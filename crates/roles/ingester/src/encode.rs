@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::LogRange;
-use flamelake_block::partition::{PartitionStream, new_used_stack_flags};
-use flamelake_block::writer::{BlockIdentity, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
+use flamelake_block::partition::{PartitionStream, all_stacks_marked_unused};
+use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::SeriesRows;
 use flamelake_model::{Labels, TenantId};
@@ -25,7 +25,7 @@ pub(crate) fn encode_blocks(
     let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
         let ulid = catalog.next_block_id(state);
         let log_ranges = log_ranges(generations, state);
-        let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
+        let identity = BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
         write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
     };
     partitions(generations, state).chunks(PARTITIONS_MAX).map(write_one).collect()
@@ -40,7 +40,10 @@ pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) 
         *from = generation.from.min(*from);
         *to = generation.to.max(*to);
     }
-    by_log.into_iter().map(|(log, (from, to))| LogRange::new(log, from.max(state.watermark(log)), to)).collect()
+    by_log
+        .into_iter()
+        .map(|(log, (from, to))| LogRange::new(log, from.max(state.last_flushed_segment(log)), to))
+        .collect()
 }
 
 /// The in-memory rows of one service that are not yet in any block: those from the log segments after `above`. Earlier rows may be in
@@ -55,7 +58,7 @@ struct UncoveredRows<'a> {
 fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> Vec<Vec<UncoveredRows<'a>>> {
     let mut by_service: BTreeMap<&(Arc<str>, u32), Vec<UncoveredRows<'a>>> = BTreeMap::new();
     for generation in generations {
-        let above = state.watermark(&generation.log);
+        let above = state.last_flushed_segment(&generation.log);
         for (key, head) in generation.partitions.iter().filter(|(_, head)| head.has_rows_above(above)) {
             by_service.entry(key).or_default().push(UncoveredRows { head, above });
         }
@@ -79,7 +82,7 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 /// the memory use.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
-    let mut used_stacks = new_used_stack_flags(&*symbols);
+    let mut used_stacks = all_stacks_marked_unused(&*symbols);
     let mut samples = 0;
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
     let mut stacks = Vec::new();

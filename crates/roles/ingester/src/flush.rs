@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::writer::{FinishedBlock, block_folder};
-use flamelake_catalog::{CatalogError, CatalogState, Commit, CommitOutcome};
+use flamelake_catalog::{CatalogCommitOutcome, CatalogError, CatalogState, Commit};
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
 use futures::future::try_join_all;
@@ -74,17 +74,17 @@ async fn commit_blocks(
         // ones. The new block would then duplicate some recovered rows, and a catalog repair could not use it.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
-            shared.catalog.load_with_listing(tenant).await
+            shared.catalog.load_and_list_catalog_objects(tenant).await
         } else {
             shared.catalog.load(tenant).await
         };
         let mut state = loaded.map_err(catalog_error)?;
         if let Some(evidence) = lost_watermark(&generations, &state) {
-            (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
+            (_, state) = shared.catalog.repair_after_lost_commits(tenant, evidence).await.map_err(catalog_error)?;
         }
         // Some generations (batches of in-memory rows) may be in blocks already. The cause can be an earlier commit whose response was
         // lost, a recovery by another ingester, or a catalog repair.
-        generations.retain(|generation| generation.to > state.watermark(&generation.log));
+        generations.retain(|generation| generation.to > state.last_flushed_segment(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);
         }
@@ -97,17 +97,20 @@ async fn commit_blocks(
         let profiles: u64 = add.iter().flat_map(|meta| &meta.partitions).map(|partition| partition.profiles).sum();
         // For each write-ahead log, the catalog records the last segment that is stored in blocks. The commit advances that position. It
         // also states the old position, so that it is refused if another process has advanced the position meanwhile.
-        let covered = ranges.iter().map(|range| (range.log.clone(), (state.watermark(&range.log), range.to))).collect();
+        let covered = ranges
+            .iter()
+            .map(|range| (range.log.clone(), (state.last_flushed_segment(&range.log), range.to)))
+            .collect();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
-            CommitOutcome::Committed(state) => {
+            CatalogCommitOutcome::Committed(state) => {
                 info!(%tenant, blocks = ids, version = state.version, bytes, profiles, "head flushed");
                 for span in traces.iter().chain([&Span::current()]) {
                     span.record("flamelake.block", ids.as_str());
                 }
                 return Ok(state.version);
             }
-            CommitOutcome::AlreadyDone(state) => return Ok(state.version),
+            CatalogCommitOutcome::AlreadyDone(state) => return Ok(state.version),
             // The commit was refused. Either a block id is older than the oldest that the catalog still accepts, or another process has
             // committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => {
@@ -121,11 +124,11 @@ async fn commit_blocks(
 /// Checks whether the catalog has lost one of this ingester's commits, and if so returns a description of the gap. The rows to flush begin
 /// at the log position where the previous flush ended. If the catalog records an earlier position, the commit of that flush is missing.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
-    let is_ahead = |range: &LogRange| range.from > state.watermark(&range.log);
+    let is_ahead = |range: &LogRange| range.from > state.last_flushed_segment(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
     Some(format!(
         "the catalog covers log {log} up to {}, and the ingester has committed up to {from}",
-        state.watermark(&log)
+        state.last_flushed_segment(&log)
     ))
 }
 

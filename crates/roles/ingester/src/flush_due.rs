@@ -128,7 +128,7 @@ fn retain_due(shared: &IngesterState, backlogs: &mut Vec<Backlog>) {
     // thresholds makes such flushes rarer, and their blocks larger.
     let journal = shared.half_full_log();
     let oldest_segments =
-        journal.map(|journal| journal.segments_to_flush(shared.log_bytes_max / 4)).unwrap_or_default();
+        journal.map(|journal| journal.last_segment_to_flush_per_log(shared.log_bytes_max / 4)).unwrap_or_default();
     let is_large = |backlog: &Backlog| backlog.rows_bytes >= shared.config.flush_bytes.0;
     backlogs.retain(|backlog| {
         let is_old = backlog.age >= shared.config.flush_interval && !backlog.is_waiting;

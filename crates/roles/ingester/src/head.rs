@@ -152,7 +152,7 @@ pub(crate) struct FlushRetry {
 impl FlushRetry {
     /// Records a failed flush and schedules the next attempt. The backoff is exponential, because each attempt encodes a whole block.
     pub(crate) fn record_failure(&mut self, now: Duration) {
-        let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).pause_after(self.failures);
+        let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).pause_after_retries(self.failures);
         self.failures += 1;
         self.not_before = now + pause;
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LateConfirmedSegment, LogId, LogStore, OldEpoch,
-    open_older_epochs,
+    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogOfEarlierRun, LogSegmentConfirmedTooLate, LogStore,
+    open_logs_of_earlier_runs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_pprof::frame::ProfileFrame;
@@ -75,7 +75,7 @@ impl LogKeeper {
     /// same ingester name may still be running. Replaying its log closes that log, and the earlier process then opens a new one.
     async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
-        let mut later = open_older_epochs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
+        let mut later = open_logs_of_earlier_runs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
         later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
         for epoch in &later {
             let rows = replay(&self.shared, epoch, 0).await?;
@@ -109,7 +109,7 @@ impl LogKeeper {
                     biased;
                     error = journal.wait_until_unwritable() => error,
                     broken = journal.wait_for_task_failure() => {
-                        self.shared.tasks.fail(broken);
+                        self.shared.tasks.report_failure(broken);
                         return std::future::pending().await;
                     }
                 };
@@ -133,9 +133,9 @@ impl LogKeeper {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
-        let epoch = OldEpoch::open(&self.logs, id).await?;
+        let epoch = LogOfEarlierRun::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
-        if let Some(late) = journal.late_confirmed_segment() {
+        if let Some(late) = journal.segment_confirmed_too_late() {
             self.restore_late_ids(&epoch, &late).await?;
         }
         info!(log, applied, profiles = rows, "replayed the rest of the sealed write-ahead log");
@@ -146,12 +146,16 @@ impl LogKeeper {
     /// Handles a log segment whose write was not confirmed before another ingester closed the log. If that ingester has put the segment's
     /// rows into blocks, this remembers their profile ids, so that retries are recognised. Replaying the log is not enough, because the
     /// other ingester may already have deleted the segment.
-    async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateConfirmedSegment) -> Result<(), IngesterError> {
+    async fn restore_late_ids(
+        &self,
+        epoch: &LogOfEarlierRun,
+        late: &LogSegmentConfirmedTooLate,
+    ) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();
         let mut in_blocks = false;
         for JournalEntry { tenant, frames } in &late.entries {
-            if load_catalog(&self.shared, tenant).await?.watermark(&log) < late.seq {
+            if load_catalog(&self.shared, tenant).await?.last_flushed_segment(&log) < late.seq {
                 continue;
             }
             in_blocks = true;
@@ -159,7 +163,7 @@ impl LogKeeper {
                 self.shared.dedup.restore(self.shared.dedup_key(tenant, header.service_name, header.id), now);
             }
         }
-        if !in_blocks && epoch.seal().await? == 0 {
+        if !in_blocks && epoch.seal_and_return_last_segment_number().await? == 0 {
             // Neither the log nor the catalog shows whether the segment was stored. The pushes in that segment are waiting to be retried on
             // the next log, which could store them twice. So sleep until they have timed out.
             self.shared.clock.sleep(NEXT_LOG_WAIT).await;
@@ -170,7 +174,7 @@ impl LogKeeper {
     async fn retry_until_ok<F: Future<Output = Result<(), IngesterError>>>(&self, what: &str, work: impl Fn() -> F) {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         while let Err(error) = work().await {
-            if backoff.retries() == 0 {
+            if backoff.retry_count() == 0 {
                 warn!(error = &error as &dyn std::error::Error, "{what}");
             }
             if let IngesterError::Journal(error) = error {

@@ -40,5 +40,5 @@ pub use block_builder::BlockBuilder;
 pub use config::IngesterConfig;
 pub use deps::{IngesterDeps, NoopRegistrar, RingRegistrar};
 pub use error::IngesterError;
-pub use rpc::{IngesterRpc, RemoteIngester, ingester_service};
+pub use rpc::{IngesterRpcHandler, RemoteIngester, ingester_grpc_service};
 pub use service::Ingester;

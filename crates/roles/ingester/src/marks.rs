@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_catalog::{CatalogState, Commit, OpenLogMark};
+use flamelake_catalog::{CatalogState, Commit, UnflushedLogMarker};
 use tracing::debug;
 
 use crate::error::IngesterError;
@@ -55,7 +55,7 @@ pub(crate) async fn acquire(
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
             // Always create a new catalog entry to direct queries to this ingester. An existing entry must not be reused, because a commit
             // that removes it may still be in flight.
-            let mark = shared.catalog.new_open_log_mark(log);
+            let mark = shared.catalog.new_unflushed_log_marker(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
             if let Some(state) = shared.catalog.cached_state(&head.tenant) {
@@ -74,7 +74,7 @@ pub(crate) async fn review(
     open_log: impl FnOnce() -> Result<Option<String>, IngesterError>,
 ) -> Result<(), IngesterError> {
     let _turn = head.mark.turn.lock().await;
-    let state = shared.catalog.load_checking_existence(&head.tenant).await;
+    let state = shared.catalog.load_and_check_version_is_stored(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     // Read the name of the open write-ahead log only now that the lock `turn` is held. No push can then add a catalog entry for a newer
     // log, which the code below would mistake for an obsolete entry.
@@ -82,7 +82,7 @@ pub(crate) async fn review(
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
     let is_obsolete = |log: &str| !needed.contains(log) && shared.may_close_marks_of(log);
-    let close: Vec<OpenLogMark> =
+    let close: Vec<UnflushedLogMarker> =
         state.marks.iter().filter(|mark| mark.log_name().is_some_and(is_obsolete)).cloned().collect();
     commit(shared, head, &missing_marks(shared, &state, &needed), &close).await?;
     let next = shared.clock.monotonic() + shared.config.flush_interval;
@@ -97,7 +97,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     if logs.is_empty() {
         return Ok(());
     }
-    let state = shared.catalog.load_without_listing(&head.tenant).await;
+    let state = shared.catalog.load_without_periodic_object_listing(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     commit(shared, head, &missing_marks(shared, &state, &logs), &[]).await?;
     head.mark.state.lock().review_at = Some(shared.clock.monotonic() + shared.config.flush_interval);
@@ -108,7 +108,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
 /// retried push. A move is assumed if `has_moved` is true, or if the catalog has a new entry that directs queries to another ingester.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
-    let other_marks: BTreeSet<OpenLogMark> = other_marks.cloned().collect();
+    let other_marks: BTreeSet<UnflushedLogMarker> = other_marks.cloned().collect();
     let mut own = head.mark.state.lock();
     if has_moved || !other_marks.is_subset(&own.other_marks) {
         own.moved_at = Some(shared.clock.monotonic());
@@ -154,24 +154,24 @@ fn needed_logs(
 }
 
 /// Creates a mark for each of the `logs` that has none in the catalog. A mark is a catalog entry that directs queries to an ingester.
-fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenLogMark> {
+fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedLogMarker> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
-    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_open_log_mark(log)).collect()
+    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_unflushed_log_marker(log)).collect()
 }
 
 async fn commit(
     shared: &IngesterState,
     head: &TenantHead,
-    open: &[OpenLogMark],
-    close: &[OpenLogMark],
+    open: &[UnflushedLogMarker],
+    close: &[UnflushedLogMarker],
 ) -> Result<(), IngesterError> {
     if open.is_empty() && close.is_empty() {
         return Ok(());
     }
     let tenant = &head.tenant;
     // This commit changes only the catalog entries that direct queries to ingesters. Such a commit cannot conflict with other commits, so
-    // every `CommitOutcome` means success.
-    let outcome = shared.catalog.commit(tenant, Commit::for_open_log_marks(open, close)).await;
+    // every `CatalogCommitOutcome` means success.
+    let outcome = shared.catalog.commit(tenant, Commit::for_unflushed_log_markers(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");
     shared.metrics.marks_opened_total.inc_by(open.len() as u64);

@@ -2,10 +2,10 @@
 //! last segment whose rows are in those blocks. Only later rows count, so each row is read once (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
-use flamelake_model::query::PartialAnswer;
+use flamelake_debuginfo::{SymbolTablesSeenByQuery, SymbolisedProfileSource};
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_query_engine::{SourceError, execute_cached};
+use flamelake_query_engine::{ProfileSourceError, execute_cached};
 use flamelake_runtime::query_memory::run_within_memory_budget;
 
 use crate::error::IngesterError;
@@ -13,7 +13,10 @@ use crate::head::Head;
 use crate::head::snapshot::{HeadSnapshot, watermark_lookup};
 use crate::shared::IngesterState;
 
-pub(crate) async fn query(shared: &IngesterState, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+pub(crate) async fn query(
+    shared: &IngesterState,
+    request: IngesterQuery,
+) -> Result<PartialResultWithStats, StatusError> {
     answer(shared, &shared.head, request).await
 }
 
@@ -23,23 +26,23 @@ pub(crate) async fn answer(
     shared: &IngesterState,
     head: &Head,
     request: IngesterQuery,
-) -> Result<PartialAnswer, StatusError> {
-    let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
-    let names = QuerySymbolTables::new(&request.tenant, shared.symboliser.as_ref());
+) -> Result<PartialResultWithStats, StatusError> {
+    let source = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
+    let names = SymbolTablesSeenByQuery::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
-    let source = SymbolisedSource::new(&source, &names, &results);
+    let source = SymbolisedProfileSource::new(&source, &names, &results);
     // This is a closure because `run_within_memory_budget` may run the query again in a mode that needs less memory.
     let attempt =
         || shared.cores.run_with_permit(request.tenant.clone(), execute_cached(&source, &request.query, &results));
     let answer =
         run_within_memory_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
     let mut answer = answer.map_err(|error| match error {
-        SourceError::Status(status) => status,
-        damaged @ SourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
+        ProfileSourceError::Status(status) => status,
+        damaged @ ProfileSourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
     })?;
-    shared.metrics.sums_computed.inc_by(results.partition_sum_misses());
-    shared.metrics.sums_reused.inc_by(results.partition_sum_hits());
+    shared.metrics.sums_computed.inc_by(results.partition_sum_cache_miss_count());
+    shared.metrics.sums_reused.inc_by(results.partition_sum_cache_hit_count());
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());
@@ -54,6 +57,6 @@ fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, Ingest
         |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
     let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
     tenant
-        .snapshot(request.catalog_version, request.query.row_time_range(), through)
+        .snapshot(request.catalog_version, request.query.time_range_of_profiles_to_read(), through)
         .ok_or_else(|| stale(&request.tenant))
 }

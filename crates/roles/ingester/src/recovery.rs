@@ -9,8 +9,10 @@ use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
-use flamelake_catalog::{CatalogState, Commit, OpenLogMark};
-use flamelake_journal::{JournalError, LogId, LogStore, OldEpoch, Segment, open_older_epochs};
+use flamelake_catalog::{CatalogState, Commit, UnflushedLogMarker};
+use flamelake_journal::{
+    JournalError, LogId, LogOfEarlierRun, LogStore, WriteAheadLogSegment, open_logs_of_earlier_runs,
+};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
@@ -34,7 +36,7 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
             with_rows.push(log);
             continue;
         }
-        match epoch.delete().await {
+        match epoch.delete_and_report_if_fully_removed().await {
             Ok(true) => {
                 info!(log, "deleted an old write-ahead log whose rows are all in blocks");
                 shared.forget_old_log(&log);
@@ -77,13 +79,13 @@ pub(crate) async fn recover(
     logs: &Arc<dyn LogStore>,
     ingester: &str,
     owner: LogOwner,
-) -> Result<Vec<OldEpoch>, IngesterError> {
+) -> Result<Vec<LogOfEarlierRun>, IngesterError> {
     let started = shared.clock.monotonic();
-    let epochs = open_older_epochs(logs, ingester, None).await?;
+    let epochs = open_logs_of_earlier_runs(logs, ingester, None).await?;
     if !epochs.is_empty() {
         shared.catalog.record_write_ahead_log_exists();
     }
-    let mut existing_logs: BTreeSet<String> = epochs.iter().map(OldEpoch::log_name).collect();
+    let mut existing_logs: BTreeSet<String> = epochs.iter().map(LogOfEarlierRun::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);
     restore_tenants(shared, ingester, &epochs, &existing_logs, owner).await?;
     let mut rows = 0;
@@ -103,15 +105,19 @@ pub(crate) async fn recover(
 
 /// Closes (seals) a write-ahead log, and loads the rows of its segments after `after` into memory. Returns the number of profiles loaded.
 /// Damaged parts are reported and skipped, and the rest is still replayed.
-pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after: u64) -> Result<u64, IngesterError> {
+pub(crate) async fn replay(
+    shared: &Arc<IngesterState>,
+    epoch: &LogOfEarlierRun,
+    after: u64,
+) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
-    epoch.seal().await?;
+    epoch.seal_and_return_last_segment_number().await?;
     shared.claim_log(&log);
     let mut applied = 0;
     let mut first = after == 0;
     // A write-ahead log can hold more rows than fit into memory, so the replay may have to flush on the way.
     let mut flusher = ReplayFlusher::default();
-    let mut segments = epoch.segments(after).await?;
+    let mut segments = epoch.read_segments_after(after).await?;
     while let Some(segment) = segments.next().await {
         match segment {
             Ok(segment) => {
@@ -189,7 +195,7 @@ async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Re
         let found = shared.catalog.uncommitted_blocks(&tenant, &state).await.map_err(catalog_error)?;
         if found.iter().flat_map(|block| &block.log_ranges).any(|range| range.log == log && range.from < seq) {
             let evidence = format!("the catalog does not cover segment {seq} of log {log}, which is deleted");
-            shared.catalog.repair(&tenant, evidence).await.map_err(catalog_error)?;
+            shared.catalog.repair_after_lost_commits(&tenant, evidence).await.map_err(catalog_error)?;
         }
     }
     is_covered(shared, log, seq).await
@@ -205,7 +211,7 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
         .map(|tenant| async move { load_catalog(shared, &tenant).await })
         .buffer_unordered(CONCURRENT_TENANTS);
     while let Some(state) = states.next().await {
-        if state?.watermark(log) >= seq {
+        if state?.last_flushed_segment(log) >= seq {
             return Ok(true);
         }
     }
@@ -213,12 +219,12 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
     // commit in the middle is missing.
     let mut listed = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
-            let state = shared.catalog.load_with_listing(&tenant).await;
+            let state = shared.catalog.load_and_list_catalog_objects(&tenant).await;
             state.map_err(|source| IngesterError::Catalog { tenant, source })
         })
         .buffer_unordered(CONCURRENT_TENANTS);
     while let Some(state) = listed.next().await {
-        if state?.watermark(log) >= seq {
+        if state?.last_flushed_segment(log) >= seq {
             return Ok(true);
         }
     }
@@ -246,7 +252,7 @@ async fn tenants(shared: &Arc<IngesterState>) -> Result<Vec<TenantId>, IngesterE
 pub(crate) async fn replay_segment(
     shared: &Arc<IngesterState>,
     log: &str,
-    segment: &Segment,
+    segment: &WriteAheadLogSegment,
 ) -> Result<u64, IngesterError> {
     let now = shared.clock.monotonic();
     open_tenants(shared, segment).await?;
@@ -272,7 +278,7 @@ pub(crate) async fn replay_segment(
 }
 
 /// Creates the in-memory state of the tenants that first appear in this log segment, and loads their catalogs concurrently.
-async fn open_tenants(shared: &Arc<IngesterState>, segment: &Segment) -> Result<(), IngesterError> {
+async fn open_tenants(shared: &Arc<IngesterState>, segment: &WriteAheadLogSegment) -> Result<(), IngesterError> {
     let in_segment: BTreeSet<&TenantId> = segment.entries.iter().map(|entry| &entry.tenant).collect();
     let first: Vec<TenantId> =
         in_segment.into_iter().filter(|tenant| shared.head.tenant(tenant).is_none()).cloned().collect();
@@ -326,7 +332,7 @@ async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<V
 async fn restore_tenants(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[OldEpoch],
+    epochs: &[LogOfEarlierRun],
     existing_logs: &BTreeSet<String>,
     owner: LogOwner,
 ) -> Result<(), IngesterError> {
@@ -372,7 +378,7 @@ async fn drop_watermarks(
 async fn restore_tenant(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[OldEpoch],
+    epochs: &[LogOfEarlierRun],
     existing_logs: &BTreeSet<String>,
     owner: LogOwner,
     tenant: TenantId,
@@ -406,7 +412,7 @@ fn note_marks(
     state: &CatalogState,
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
-    for log in theirs.filter_map(OpenLogMark::log_name) {
+    for log in theirs.filter_map(UnflushedLogMarker::log_name) {
         // A starting ingester takes responsibility for the logs that the catalog lists under its name. This allows it to remove their
         // catalog entries later. That is safe, because it lists its logs again after this step, and replays every log that still exists.
         if owner == LogOwner::Own && shared.needs_marks {
@@ -426,7 +432,7 @@ fn note_marks(
 async fn adopt_unlisted_blocks(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[OldEpoch],
+    epochs: &[LogOfEarlierRun],
     tenant: &TenantId,
     state: &Arc<CatalogState>,
 ) -> Result<Option<Arc<CatalogState>>, IngesterError> {
@@ -443,9 +449,9 @@ async fn adopt_unlisted_blocks(
     let repaired = match is_lost {
         true => {
             let evidence = format!("the catalog does not list block {}, whose rows are gone from the log", block.ulid);
-            shared.catalog.repair(tenant, evidence).await
+            shared.catalog.repair_after_lost_commits(tenant, evidence).await
         }
-        false => shared.catalog.rebuild(tenant).await,
+        false => shared.catalog.rebuild_from_stored_blocks(tenant).await,
     };
     let (adopted, newest) = repaired.map_err(catalog_error)?;
     shared.metrics.blocks_adopted_total.inc_by(adopted.len() as u64);
@@ -455,7 +461,11 @@ async fn adopt_unlisted_blocks(
 
 /// Whether the log segments from which the block was written have all been deleted. Only the logs of `ingester` are checked, because
 /// checking closes a log permanently, and other ingesters may still be writing theirs.
-async fn are_segments_deleted(ingester: &str, epochs: &[OldEpoch], block: &BlockMeta) -> Result<bool, IngesterError> {
+async fn are_segments_deleted(
+    ingester: &str,
+    epochs: &[LogOfEarlierRun],
+    block: &BlockMeta,
+) -> Result<bool, IngesterError> {
     for range in &block.log_ranges {
         if LogId::parse(&range.log).is_none_or(|id| id.ingester != ingester) {
             return Ok(false);
@@ -471,7 +481,7 @@ async fn are_segments_deleted(ingester: &str, epochs: &[OldEpoch], block: &Block
 
 /// Permanently closes (seals) the write-ahead logs of an ingester, and returns whether any of them still holds rows.
 pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Result<bool, IngesterError> {
-    for epoch in open_older_epochs(logs, ingester, None).await? {
+    for epoch in open_logs_of_earlier_runs(logs, ingester, None).await? {
         if first_segment_with_rows(&epoch).await?.is_some() {
             return Ok(true);
         }
@@ -481,9 +491,9 @@ pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Re
 
 /// Permanently closes (seals) a write-ahead log, and returns its first remaining segment with rows. Returns 0 if damage comes first,
 /// because the damaged part may hold rows.
-async fn first_segment_with_rows(epoch: &OldEpoch) -> Result<Option<u64>, IngesterError> {
-    epoch.seal().await?;
-    let mut segments = epoch.segments(0).await?;
+async fn first_segment_with_rows(epoch: &LogOfEarlierRun) -> Result<Option<u64>, IngesterError> {
+    epoch.seal_and_return_last_segment_number().await?;
+    let mut segments = epoch.read_segments_after(0).await?;
     while let Some(segment) = segments.next().await {
         match segment {
             Ok(segment) if segment.entries.is_empty() => {}
@@ -518,16 +528,18 @@ async fn restore_block(
     ulid: flamelake_block::meta::Ulid,
 ) -> Result<(), flamelake_block::reader::ReadError> {
     let reader = BlockReader::open(shared.bucket.clone(), tenant, ulid).await?;
-    reader.load_index().await?;
+    reader.load_series_and_profile_index().await?;
     let now = shared.clock.monotonic();
     for partition in &reader.meta().partitions {
-        let series: Vec<u32> = (0..reader.series(partition.part).await?.len() as u32).collect();
+        let series: Vec<u32> = (0..reader.read_partition_series(partition.part).await?.len() as u32).collect();
         let mut restore = |_: u32, rows: &[flamelake_model::rows::ProfileRow]| {
             for row in rows {
                 shared.dedup.restore(shared.dedup_key(tenant, &partition.service_name, row.id), now);
             }
         };
-        reader.profiles(partition.part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut restore).await?;
+        reader
+            .read_profile_rows(partition.part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut restore)
+            .await?;
     }
     Ok(())
 }

@@ -4,4 +4,4 @@ mod client;
 mod server;
 
 pub use client::RemoteIngester;
-pub use server::{IngesterRpc, ingester_service};
+pub use server::{IngesterRpcHandler, ingester_grpc_service};

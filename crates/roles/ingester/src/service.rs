@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
-use flamelake_journal::{JournalConfig, LogId, OldEpoch};
-use flamelake_model::query::PartialAnswer;
+use flamelake_journal::{JournalConfig, LogId, LogOfEarlierRun};
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
@@ -88,13 +88,13 @@ impl Ingester {
     /// Calls [`stop_pushes_and_flush`](Self::stop_pushes_and_flush), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
     /// blocks.
     #[boxed]
-    pub async fn finish_and_delete_logs(&self) -> Result<(), IngesterError> {
+    pub async fn flush_and_delete_write_ahead_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());
         self.stop_pushes_and_flush().await?;
         // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
         let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
         for id in written.filter_map(|log| LogId::parse(&log)) {
-            self.shared.add_old_logs(vec![OldEpoch::open(&self.deps.logs, id).await?]);
+            self.shared.add_old_logs(vec![LogOfEarlierRun::open(&self.deps.logs, id).await?]);
         }
         if let Some(log) = delete_covered(&self.shared).await.into_iter().next() {
             return Err(IngesterError::LogNotDeleted { log });
@@ -105,21 +105,21 @@ impl Ingester {
 
     /// Drops all state of a tenant that is being erased. Its pushes must already be refused. Returns `false`, and keeps the state, if the
     /// tenant has rows that are not in blocks.
-    pub fn forget_tenant(&self, tenant: &TenantId) -> bool {
+    pub fn forget_tenant_if_fully_flushed(&self, tenant: &TenantId) -> bool {
         self.shared.results.forget_tenant(tenant);
         self.shared.metrics.result_cache_bytes.set(self.shared.results.memory_bytes() as i64);
         self.shared.head.forget(tenant)
     }
 
     /// Whether this ingester has written all its rows into blocks and deleted its logs.
-    pub fn has_deleted_logs(&self) -> bool {
+    pub fn has_deleted_its_write_ahead_logs(&self) -> bool {
         self.has_deleted_logs.load(Ordering::Relaxed)
     }
 
     /// Recovers the write-ahead logs of all ingester ids other than `own_ingester_id`. Use it only on a server without a cluster. There,
     /// such logs were written by the same server under an earlier `ring.instance-id`.
     #[boxed]
-    pub async fn take_over_other_logs(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
+    pub async fn recover_logs_of_other_ingester_ids(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
         for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own_ingester_id) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_dead_ingester(name).await?;
@@ -161,7 +161,7 @@ impl Ingester {
 
     /// Whether the log is on a local disk. If so, other ingesters cannot read this ingester's log, and it does not read their logs in the
     /// bucket.
-    pub fn has_local_log(&self) -> bool {
+    pub fn is_write_ahead_log_on_local_disk(&self) -> bool {
         self.deps.logs.can_restart_epoch()
     }
 
@@ -172,7 +172,7 @@ impl Ingester {
 
     /// Returns when an essential background task has ended unexpectedly, which is a bug.
     pub async fn wait_for_task_failure(&self) -> SupervisorError {
-        self.shared.tasks.failed().await
+        self.shared.tasks.wait_for_first_failure().await
     }
 
     /// Refuses new pushes, waits for those in flight, and closes the log. Rows that are not in blocks stay in the log for the next start.
@@ -195,14 +195,14 @@ impl IngesterAppendApi for Ingester {
 
 #[async_trait]
 impl IngesterQueryApi for Ingester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         query::query(&self.shared, request).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        if self.has_local_log() {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+        if self.is_write_ahead_log_on_local_disk() {
             let error = IngesterError::LogUnreachable { ingester: missing.to_owned() };
-            return Err(StatusError::from_coded(&error));
+            return Err(StatusError::from_error_with_code(&error));
         }
         self.side_heads.query(&self.shared, &self.deps.logs, missing, request, || self.peer_state()).await
     }
@@ -219,14 +219,14 @@ impl IngesterAdminApi for Ingester {
             if outcome.is_ok() && tenant.is_some() && self.shared.needs_marks && !self.shared.stopping.is_cancelled() {
                 outcome = keep_marks::review_now(&self.shared, &head).await;
             }
-            outcome.map_err(|error| StatusError::from_coded(&error))?;
+            outcome.map_err(|error| StatusError::from_error_with_code(&error))?;
         }
         delete_covered(&self.shared).await;
         Ok(())
     }
 
     async fn purge_log(&self) -> Result<(), StatusError> {
-        purge_log(&self.shared).await.map_err(|error| StatusError::from_coded(&error))
+        purge_log(&self.shared).await.map_err(|error| StatusError::from_error_with_code(&error))
     }
 }
 
@@ -275,7 +275,7 @@ async fn clean(shared: Arc<IngesterState>) {
 async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let _one_at_a_time = shared.purging.lock().await;
     let journal = shared.journal()?;
-    let (log, cut_at) = journal.start_new_file().await?;
+    let (log, cut_at) = journal.start_new_log_file().await?;
     flush_all(shared).await?;
     let old_logs = delete_covered(shared).await;
     let is_uncovered =

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use flamelake_catalog::CatalogStore;
 use flamelake_debuginfo::Symboliser;
-use flamelake_journal::{Journal, OldEpoch};
+use flamelake_journal::{Journal, LogOfEarlierRun};
 use flamelake_model::{ProfileId, TenantId};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::ResultCache;
+use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::BackgroundTasks;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::fair::FairSemaphore;
@@ -45,7 +45,7 @@ pub(crate) struct IngesterState {
     pub(crate) bucket: Bucket,
     pub(crate) catalog: Arc<CatalogStore>,
     pub(crate) symboliser: Option<Symboliser>,
-    pub(crate) results: ResultCache,
+    pub(crate) results: SharedQueryResultCache,
     pub(crate) clock: SharedClock,
     /// Limits running queries to one per core. Tenants take turns.
     pub(crate) cores: FairSemaphore<TenantId>,
@@ -58,7 +58,7 @@ pub(crate) struct IngesterState {
     pub(crate) tasks: BackgroundTasks,
     /// The write-ahead logs that accept no more writes, of this ingester and of the ingesters that it has recovered. Their rows are in
     /// blocks or in this ingester's memory.
-    old_logs: Mutex<Vec<Arc<OldEpoch>>>,
+    old_logs: Mutex<Vec<Arc<LogOfEarlierRun>>>,
     /// Notified when some write-ahead logs may be ready for deletion, because all their rows are in blocks.
     pub(crate) cleanup_requested: Notify,
     /// Held while logs are being deleted.
@@ -109,7 +109,7 @@ impl IngesterState {
             bucket: deps.bucket.clone(),
             catalog: Arc::clone(&deps.catalog),
             symboliser: deps.symboliser.clone(),
-            results: ResultCache::new(head_bytes_max / RESULTS_SHARE),
+            results: SharedQueryResultCache::new(head_bytes_max / RESULTS_SHARE),
             clock: Arc::clone(&deps.clock),
             cores: FairSemaphore::one_per_core(),
             metrics,
@@ -152,7 +152,7 @@ impl IngesterState {
     }
 
     /// Adds sealed logs, which are deleted once all their rows are in blocks.
-    pub(crate) fn add_old_logs(&self, epochs: Vec<OldEpoch>) {
+    pub(crate) fn add_old_logs(&self, epochs: Vec<LogOfEarlierRun>) {
         let mut known = self.old_logs.lock();
         for epoch in epochs {
             if known.iter().all(|other| other.id() != epoch.id()) {
@@ -162,7 +162,7 @@ impl IngesterState {
         self.cleanup_requested.notify_one();
     }
 
-    pub(crate) fn old_logs(&self) -> Vec<Arc<OldEpoch>> {
+    pub(crate) fn old_logs(&self) -> Vec<Arc<LogOfEarlierRun>> {
         self.old_logs.lock().clone()
     }
 

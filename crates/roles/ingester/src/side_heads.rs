@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_journal::{JournalError, LogStore, OldEpoch, open_older_epochs};
-use flamelake_model::query::PartialAnswer;
+use flamelake_journal::{JournalError, LogOfEarlierRun, LogStore, open_logs_of_earlier_runs};
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -118,8 +118,8 @@ impl SideHeads {
         missing: &str,
         request: IngesterQuery,
         open: impl FnOnce() -> Arc<IngesterState>,
-    ) -> Result<PartialAnswer, StatusError> {
-        let to_status = |error: IngesterError| StatusError::from_coded(&error);
+    ) -> Result<PartialResultWithStats, StatusError> {
+        let to_status = |error: IngesterError| StatusError::from_error_with_code(&error);
         let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
         if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {
             // Discard the loaded rows. The query is planned again, and then loads them afresh.
@@ -153,7 +153,7 @@ impl SideHeads {
             return Ok(true);
         }
         let pass = side.passes_started.fetch_add(1, Ordering::AcqRel) + 1;
-        let epochs = open_older_epochs(logs, missing, None).await?;
+        let epochs = open_logs_of_earlier_runs(logs, missing, None).await?;
         if progress.read.keys().any(|log| epochs.iter().all(|epoch| epoch.log_name() != *log)) {
             return Ok(false);
         }
@@ -175,12 +175,12 @@ impl SideHeads {
     async fn read_epoch(
         &self,
         side: &SideHead,
-        epoch: &OldEpoch,
+        epoch: &LogOfEarlierRun,
         progress: &mut ReadProgress,
         missing: &str,
     ) -> Result<(), IngesterError> {
         let log = epoch.log_name();
-        let mut segments = epoch.segments(progress.read.get(&log).copied().unwrap_or_default()).await?;
+        let mut segments = epoch.read_segments_after(progress.read.get(&log).copied().unwrap_or_default()).await?;
         while let Some(segment) = segments.next().await {
             match segment {
                 Ok(segment) => {
@@ -213,7 +213,7 @@ async fn check_watermarks(own: &IngesterState, missing: &str, request: &Ingester
     let tenant: &TenantId = &request.tenant;
     // Load the catalog by listing its files. A normal load reads one version after the other, and stops if a version is lost. It would then
     // miss later blocks, whose log segments are already deleted.
-    let state = own.catalog.load_with_listing(tenant).await;
+    let state = own.catalog.load_and_list_catalog_objects(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {
         return Ok(());

@@ -76,8 +76,8 @@ pub(crate) struct DeferralBudget {
 impl DeferralBudget {
     pub(crate) fn measure(journal: &Journal, interval: Duration, log_bytes_max: u64, head_bytes_max: u64) -> Self {
         let log = journal.log_name();
-        let too_old = journal.segments_to_flush(log_bytes_max / LOG_SHARE);
-        let first_seq = first_waiting_segment(&log, journal.last_durable_seq(), &too_old);
+        let too_old = journal.last_segment_to_flush_per_log(log_bytes_max / LOG_SHARE);
+        let first_seq = first_waiting_segment(&log, journal.last_durable_segment_number(), &too_old);
         Self { interval, log, first_seq, free_bytes: head_bytes_max / MEMORY_SHARE }
     }
 

@@ -2,9 +2,9 @@
 
 use flamelake_api::capabilities::v1 as capabilities;
 use flamelake_api::version::v1 as version;
-use flamelake_config::{Limits, Section as _};
-use flamelake_rpc::{Idempotent, RpcRouter};
-use flamelake_wire::admin::LimitValues;
+use flamelake_config::{ConfigSection as _, Limits};
+use flamelake_rpc::{MethodIdempotence, RpcRouter};
+use flamelake_wire::admin::TenantLimitValues;
 
 /// Version of the query API (docs/compatibility/wire.md#version-and-feature-flags).
 const QUERIER_API: u64 = 1;
@@ -23,14 +23,16 @@ fn flags(has_rules: bool) -> [(&'static str, bool, &'static str); 4] {
 /// Registers the methods for feature flags and the version on the public port.
 pub(crate) fn rpc(has_rules: bool) -> RpcRouter {
     RpcRouter::new()
-        .unary(
+        .with_unary_method(
             "/capabilities.v1.FeatureFlagsService/GetFeatureFlags",
-            Idempotent::Yes,
+            MethodIdempotence::Yes,
             move |_, _: capabilities::GetFeatureFlagsRequest| async move { Ok(feature_flags(has_rules)) },
         )
-        .unary_without_tenant("/version.v1.Version/Version", Idempotent::Yes, |_, _: version::VersionRequest| async {
-            Ok(version::VersionResponse { querier_api: QUERIER_API })
-        })
+        .with_unary_method_without_tenant(
+            "/version.v1.Version/Version",
+            MethodIdempotence::Yes,
+            |_, _: version::VersionRequest| async { Ok(version::VersionResponse { querier_api: QUERIER_API }) },
+        )
 }
 
 fn feature_flags(has_rules: bool) -> capabilities::GetFeatureFlagsResponse {
@@ -44,8 +46,8 @@ fn feature_flags(has_rules: bool) -> capabilities::GetFeatureFlagsResponse {
 }
 
 /// Formats every limit with the key and the syntax that it has under `overrides:`.
-pub(crate) fn limits(limits: &Limits) -> LimitValues {
-    LimitValues(Limits::keys().into_iter().map(|spec| spec.field.to_owned()).zip(limits.texts()).collect())
+pub(crate) fn limits(limits: &Limits) -> TenantLimitValues {
+    TenantLimitValues(Limits::keys().into_iter().map(|spec| spec.field.to_owned()).zip(limits.texts()).collect())
 }
 
 #[cfg(test)]

@@ -128,7 +128,7 @@ impl Admission {
         let own = waiting.by_tenant.get(tenants).copied().unwrap_or_default();
         if waiting.all >= self.waiting_max || own >= self.waiting_max.div_ceil(2) {
             let error = QuerierError::TooManyQueries { waiting: own, waiting_max: self.waiting_max };
-            return Err(StatusError::from_coded(&error));
+            return Err(StatusError::from_error_with_code(&error));
         }
         waiting.all += 1;
         *waiting.by_tenant.entry(tenants.clone()).or_default() += 1;

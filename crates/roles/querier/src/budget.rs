@@ -1,9 +1,9 @@
 //! Reserves memory in the budget of queries before a result is truncated and rendered. The sizes in this module are estimates.
 
 use flamelake_model::StatusError;
-use flamelake_model::merge::PPROF_MERGE_MEMORY_FACTOR;
+use flamelake_model::merge::PPROF_MERGE_MEMORY_PER_ENCODED_BYTE;
 use flamelake_model::tree::Tree;
-use flamelake_rpc::RequestMemory;
+use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::query_memory::{MemoryReservation, run_within_memory_budget};
 
 use crate::merge::run_blocking;
@@ -68,12 +68,12 @@ pub(crate) async fn charge_drawing(nodes: usize) {
 /// Like [`charge_drawing`], but does not wait. Returns whether the memory was added to the reservation `charge`. If so, the caller must
 /// pass the reservation to [`hold_until_sent`].
 pub(crate) fn try_charge_drawing(charge: &mut MemoryReservation, nodes: usize) -> bool {
-    charge.try_add(nodes * DRAWN_NODE_BYTES)
+    charge.try_reserve_more_bytes(nodes * DRAWN_NODE_BYTES)
 }
 
 /// Reserves, in the memory budget of queries, what is needed to decode a profile, truncate it and encode it again.
 pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> MemoryReservation {
-    MemoryReservation::reserve(encoded.len() * (1 + PPROF_MERGE_MEMORY_FACTOR)).await
+    MemoryReservation::reserve(encoded.len() * (1 + PPROF_MERGE_MEMORY_PER_ENCODED_BYTE)).await
 }
 
 /// Reserves the memory for building a response from an encoded pprof profile. The reservation lasts until the response has been sent.
@@ -83,5 +83,5 @@ pub(crate) async fn charge_profile_response(encoded: &[u8]) {
 
 /// Keeps memory charged until the response has been sent, because the response is encoded after the query has ended.
 pub(crate) fn hold_until_sent(charge: MemoryReservation) {
-    RequestMemory::current().keep_query_reservation(charge);
+    RequestMemoryAccount::current().hold_query_memory_until_response(charge);
 }

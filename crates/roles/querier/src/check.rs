@@ -7,8 +7,8 @@ mod filter;
 mod heatmap;
 mod functions;
 
-use flamelake_config::MaxNodes;
-use flamelake_model::query::{ExemplarKind, GoPgoOptions, SampleFilter, Selection, TimeSeriesQuery};
+use flamelake_config::FlameGraphNodeLimit;
+use flamelake_model::query::{ExemplarKind, GoPgoOptions, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TimeRange, TimestampMs};
 
@@ -65,19 +65,19 @@ pub(crate) struct SeriesInput {
 /// A validated request for a flame graph or a tree.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedTree {
-    pub(crate) selection: Selection,
+    pub(crate) selection: ProfileSelectionCriteria,
     pub(crate) filter: SampleFilter,
-    pub(crate) max_nodes: MaxNodes,
+    pub(crate) max_nodes: FlameGraphNodeLimit,
 }
 
 /// A validated request for a merged pprof profile.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedPprof {
-    pub(crate) selection: Selection,
+    pub(crate) selection: ProfileSelectionCriteria,
     pub(crate) profile_type: ProfileType,
     pub(crate) filter: SampleFilter,
     pub(crate) go_pgo: Option<GoPgoOptions>,
-    pub(crate) max_nodes: MaxNodes,
+    pub(crate) max_nodes: FlameGraphNodeLimit,
 }
 
 /// A validated request for time series.
@@ -101,7 +101,7 @@ impl Checker<'_> {
         end: i64,
         matchers: &[String],
         before_matchers: impl FnOnce() -> Result<(), StatusError>,
-    ) -> Result<Option<Selection>, StatusError> {
+    ) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
         let Some(range) = self.range(start, end)? else { return Ok(None) };
         before_matchers()?;
         if matchers.len() > MATCHERS_MAX {
@@ -114,11 +114,11 @@ impl Checker<'_> {
             let parsed = parse_selector("failed to parse label selector", text)?;
             Ok::<_, StatusError>(all.and(parsed))
         })?;
-        Ok(Some(Selection { profile_type: None, selector, range }))
+        Ok(Some(ProfileSelectionCriteria { profile_type: None, selector, range }))
     }
 
     /// Validates a request for profile types. The range defaults to the last hour.
-    pub(crate) fn profile_types(&self, start: i64, end: i64) -> Result<Option<Selection>, StatusError> {
+    pub(crate) fn profile_types(&self, start: i64, end: i64) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
         let (start, end) = if (start, end) == (0, 0) { self.now.last_hour() } else { (start, end) };
         self.labels(start, end, &[], || Ok(()))
     }
@@ -141,7 +141,7 @@ impl Checker<'_> {
         let max_nodes = if self.limits.nodes_on_merge_profile {
             self.limits.max_nodes(input.max_nodes)?
         } else {
-            MaxNodes::without_default_or_max(input.max_nodes)
+            FlameGraphNodeLimit::from_unchecked_limit(input.max_nodes)
         };
         let selection = select(profile_type.clone(), &input.label_selector, range)?;
         let go_pgo = input.filter.go_pgo;
@@ -176,7 +176,7 @@ impl Checker<'_> {
         &self,
         left: &StacktracesInput,
         right: &StacktracesInput,
-    ) -> Result<MaxNodes, StatusError> {
+    ) -> Result<FlameGraphNodeLimit, StatusError> {
         self.limits.max_nodes(left.max_nodes.max(right.max_nodes))
     }
 
@@ -187,12 +187,16 @@ impl Checker<'_> {
 }
 
 fn parse_type(id: &str) -> Result<ProfileType, StatusError> {
-    ProfileType::parse(id).map_err(|error| StatusError::from_coded(&error))
+    ProfileType::parse(id).map_err(|error| StatusError::from_error_with_code(&error))
 }
 
-fn select(profile_type: ProfileType, selector: &str, range: TimeRange) -> Result<Selection, StatusError> {
+fn select(
+    profile_type: ProfileType,
+    selector: &str,
+    range: TimeRange,
+) -> Result<ProfileSelectionCriteria, StatusError> {
     let selector = parse_selector("parsing label selector", selector)?;
-    Ok(Selection { profile_type: Some(profile_type), selector, range })
+    Ok(ProfileSelectionCriteria { profile_type: Some(profile_type), selector, range })
 }
 
 fn parse_selector(what: &str, text: &str) -> Result<Selector, StatusError> {

@@ -14,9 +14,10 @@ mod side;
 mod slices;
 
 use flamelake_analysis::compare::{
-    CompareOptions, Comparison, ComparisonRowKind, ComparisonSetup, ComparisonTable, compare,
+    Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions,
+    compare_baseline_with_candidate,
 };
-use flamelake_analysis::reading::{Measure, Note};
+use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::watch::{MeasuredResource, REGRESSION_HISTORY_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -43,7 +44,7 @@ impl Querier {
         &self,
         caller: &Caller,
         sides: [&[FunctionSeriesInput]; 2],
-        options: CompareOptions,
+        options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
         let [before, after] = &Box::pin(self.fit_to_sums(caller, sides)).await?;
         in_budget(|| Box::pin(self.read_and_compare(caller, [before, after], options))).await
@@ -83,7 +84,7 @@ impl Querier {
         &self,
         caller: &Caller,
         inputs: [&[FunctionSeriesInput]; 2],
-        options: CompareOptions,
+        options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
         let (mut before, mut after) =
             read_both(inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, caller, ranges)))).await?;
@@ -97,18 +98,19 @@ impl Querier {
             .first()
             .and_then(|id| MeasuredResource::from_profile_type(id))
             .filter(|it| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(it));
-        let mut setup = ComparisonSetup { unit, has_two_selections, cost, ..ComparisonSetup::default() };
+        let mut setup =
+            ComparisonRequestProperties { unit, has_two_selections, cost, ..ComparisonRequestProperties::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.typical_value_per_sample();
         let mut table = run_blocking(move || ComparisonTable::new(&[old, new], usual_sample)).await?;
         let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
-            table = reader.read_slices(table, ComparisonRowKind::Slice(side)).await?;
+            table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
             table = reader
                 .read_processes(
                     table,
-                    ComparisonRowKind::Process(side),
-                    sides[side].choose_processes_to_read(&sides[1 - side]),
+                    ComparisonRowScope::Process(side),
+                    sides[side].choose_processes_to_read_individually(&sides[1 - side]),
                 )
                 .await?;
         }
@@ -134,16 +136,17 @@ impl Querier {
                 match Box::pin(SideReader::read_coverage(self, caller, &history)).await {
                     Ok(mut earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
-                        table = earlier.read_slices(table, ComparisonRowKind::History).await?;
+                        table = earlier.read_slices(table, ComparisonRowScope::History).await?;
                     }
                     Err(error) => {
                         let text = format!("Its history could not be read, so it is not used: {}.", error.message);
-                        before.notes.push(Note::new("history_unread", text));
+                        before.notes.push(QueryResultCaveat::new("history_unread", text));
                     }
                 }
             }
         }
-        let mut found = run_blocking(move || compare(sides.each_ref(), &table, &setup, &options)).await?;
+        let mut found =
+            run_blocking(move || compare_baseline_with_candidate(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some((function, explanation)) = found.find_blamed_function_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.build_callee_stack_filter())).await
@@ -185,7 +188,11 @@ async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) 
 fn common_unit(before: &SideReader<'_>, after: &SideReader<'_>) -> Result<String, StatusError> {
     let describe = |side: &SideReader<'_>| {
         let reading = side.reading.as_ref()?;
-        Some(format!("{} in {}", if reading.measure == Measure::Average { "a state" } else { "an amount" }, side.unit))
+        Some(format!(
+            "{} in {}",
+            if reading.measure == AggregationMethod::Average { "a state" } else { "an amount" },
+            side.unit
+        ))
     };
     match (describe(before), describe(after)) {
         (Some(before), Some(after)) if before != after => Err(StatusError::invalid_argument(format!(
@@ -211,8 +218,9 @@ fn name(own: &Selector, other: &Selector) -> String {
 }
 
 /// Joins the notes of the baseline and the candidate. A note that only one of them has gets the prefix "Baseline" or "Candidate".
-fn notes_of_sides(before: &[Note], after: &[Note]) -> Vec<Note> {
-    let of_side = |side: &str, note: &Note| Note::new(&note.kind, format!("{side}: {}", note.text));
+fn notes_of_sides(before: &[QueryResultCaveat], after: &[QueryResultCaveat]) -> Vec<QueryResultCaveat> {
+    let of_side =
+        |side: &str, note: &QueryResultCaveat| QueryResultCaveat::new(&note.kind, format!("{side}: {}", note.text));
     let first = before.iter().map(|note| if after.contains(note) { note.clone() } else { of_side("Baseline", note) });
     first.chain(after.iter().filter(|note| !before.contains(note)).map(|note| of_side("Candidate", note))).collect()
 }
@@ -235,8 +243,8 @@ mod tests {
 
     #[test]
     fn notes_name_their_side() {
-        let both = Note::new("no_duration", "Both.");
-        let cut = Note::new("range_cut", "Cut.");
+        let both = QueryResultCaveat::new("no_duration", "Both.");
+        let cut = QueryResultCaveat::new("range_cut", "Cut.");
         let notes = notes_of_sides(&[cut, both.clone()], &[both]);
         assert_eq!(notes.iter().map(|note| note.text.as_str()).collect::<Vec<_>>(), ["Baseline: Cut.", "Both."]);
     }

@@ -1,10 +1,10 @@
 //! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
-use flamelake_analysis::reading::{ReadingQueryParams, Readings, TimeSteps};
-use flamelake_model::coverage::{PushCoverage, PushCoverageQuery};
+use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, TimeSteps};
+use flamelake_model::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
 use flamelake_model::process::SampleLabelNames;
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
 use crate::Querier;
@@ -22,7 +22,7 @@ const COARSER: i64 = 8;
 #[derive(Clone, Debug)]
 pub(crate) struct CoverageInput {
     /// One selection per stored profile type, all with the same range. Never empty.
-    pub(crate) selections: Vec<Selection>,
+    pub(crate) selections: Vec<ProfileSelectionCriteria>,
     pub(crate) profile_ids: Vec<ProfileId>,
     pub(crate) group_by: Vec<String>,
     /// The step of the series. With `None`, it is chosen from the length of the range.
@@ -34,14 +34,18 @@ pub(crate) struct CoverageInput {
 impl CoverageInput {
     /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
     /// added up.
-    pub(crate) fn per_process(selection: Selection, step_ms: Option<i64>) -> Self {
+    pub(crate) fn per_process(selection: ProfileSelectionCriteria, step_ms: Option<i64>) -> Self {
         Self { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms, may_pool: false }
     }
 }
 
 impl Querier {
     /// Computes the rates or averages of a selection. It reads the time, duration and total of each profile, but no samples.
-    pub(crate) async fn read_coverage(&self, caller: &Caller, input: &CoverageInput) -> Result<Readings, StatusError> {
+    pub(crate) async fn read_coverage(
+        &self,
+        caller: &Caller,
+        input: &CoverageInput,
+    ) -> Result<AggregatedProfileValues, StatusError> {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type: specify one"))?;
@@ -67,8 +71,8 @@ impl Querier {
                 Err(error) => return Err(error),
             }
         };
-        let scope = ReadingQueryParams { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
-        run_blocking(move || Readings::new(parts, scope)).await
+        let scope = ProfileAggregationParams { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
+        run_blocking(move || AggregatedProfileValues::new(parts, scope)).await
     }
 
     /// Queries when profiles of each selected type were pushed, and their totals.
@@ -81,22 +85,22 @@ impl Querier {
         input: &CoverageInput,
         cell_ms: i64,
         sample_labels: &mut SampleLabelNames,
-    ) -> Result<Vec<PushCoverage>, StatusError> {
+    ) -> Result<Vec<PushTimesAndSums>, StatusError> {
         for _ in 0..ROUNDS_MAX {
             let mut all = Vec::new();
             let mut new_labels = SampleLabelNames::default();
             for selection in &input.selections {
-                let query = PushCoverageQuery {
+                let query = PushTimesAndSumsQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored. `Readings::new`
+                    // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored. `AggregatedProfileValues::new`
                     // expects it to be the last label.
                     group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
                     may_pool: input.may_pool,
                 };
-                let mut answer: PushCoverage = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                let mut answer: PushTimesAndSums = self.execute(caller, PartialQuery::Coverage(query)).await?;
                 new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
                 all.push(answer);
             }

@@ -5,10 +5,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterSet, IngestersForQueries, StoreGatewayApi};
+use flamelake_api::roles::{IngesterMembershipSnapshot, IngestersForQueries, StoreGatewayApi};
 use flamelake_catalog::{CatalogState, LogRange};
 use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::FutureExt as _;
@@ -81,7 +81,7 @@ impl FanOut {
         query: &PartialQuery,
         corrections: &CorrectionsByTenant,
         samples_max: u64,
-    ) -> Result<PartialAnswer, StatusError> {
+    ) -> Result<PartialResultWithStats, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
             let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, tenants.len() > 1));
@@ -92,7 +92,7 @@ impl FanOut {
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         // Most size limits are checked during the merge. The rest can only be checked on the final result.
         ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes())
-            .check_final(&answer.result)?;
+            .check_final_result_size(&answer.result)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
         if !answer.stats.excluded.is_empty() {
@@ -102,7 +102,11 @@ impl FanOut {
     }
 
     /// Runs the query of one tenant, adds the label `__tenant_id__` to the answer, and meters the rows that were read.
-    async fn query_labelled(&self, own: &TenantQuery<'_>, samples_max: u64) -> Result<PartialAnswer, StatusError> {
+    async fn query_labelled(
+        &self,
+        own: &TenantQuery<'_>,
+        samples_max: u64,
+    ) -> Result<PartialResultWithStats, StatusError> {
         let mut answer = self.query_tenant(own.tenant, &own.query, samples_max).await?;
         own.add_tenant_label(&mut answer.result);
         count_rows(own.tenant, &own.query, &answer.stats);
@@ -115,7 +119,7 @@ impl FanOut {
         tenant: &TenantId,
         query: &PartialQuery,
         samples_max: u64,
-    ) -> Result<PartialAnswer, StatusError> {
+    ) -> Result<PartialResultWithStats, StatusError> {
         let mut replans = 0;
         // Set if an earlier attempt of this query failed because a block's file was missing. It holds the catalog version that this attempt
         // used.
@@ -124,7 +128,7 @@ impl FanOut {
         loop {
             // Read the list of ingesters before the catalog. An ingester that leaves between the two reads has first written its rows to
             // blocks, so the catalog lists them.
-            let IngesterSet { epoch, members, marking } = self.ingesters.all();
+            let IngesterMembershipSnapshot { epoch, members, marking } = self.ingesters.all();
             let ring = Arc::clone(&self.ingesters);
             let clock = Arc::clone(&self.clock);
             // With partial results, the query does not wait for an unreachable ingester. Another ingester may still answer from its log.
@@ -165,7 +169,7 @@ impl FanOut {
             if replans == REPLANS_MAX {
                 let moving =
                     QuerierError::TooManyReplans { tenant: tenant.to_string(), attempts: replans + 1, last: message };
-                return Err(StatusError::from_coded(&moving));
+                return Err(StatusError::from_error_with_code(&moving));
             }
             replans += 1;
         }
@@ -191,7 +195,7 @@ impl FanOut {
         tenant: &TenantId,
         ingesters: &AllIngesters,
         plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
-    ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
+    ) -> Result<(Arc<CatalogState>, Result<PartialResultWithStats, StatusError>), StatusError> {
         let newest = self.catalog.load(tenant).instrument(span!("plan", %tenant));
         let newest = if let Some(known) = self.catalog.cached_state(tenant) {
             let early = pin!(self.run_plan(ingesters, plan(&known)));
@@ -221,7 +225,7 @@ impl FanOut {
         &self,
         ingesters: &AllIngesters,
         plan: BoxFuture<'_, Result<Plan, StatusError>>,
-    ) -> Result<PartialAnswer, StatusError> {
+    ) -> Result<PartialResultWithStats, StatusError> {
         let plan = plan.await?;
         let query = plan.ingesters.query.clone();
         let recent = ingesters.query(&plan.ingesters, &plan.marked).instrument(span!("ask ingesters"));
@@ -246,7 +250,7 @@ impl FanOut {
 
 /// Reports lost data in the answer. Each range of write-ahead log segments that the catalog records as lost is added to the answer's list
 /// of excluded data.
-fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
+fn with_lost_rows(mut answer: PartialResultWithStats, state: &CatalogState) -> PartialResultWithStats {
     let note = |LogRange { log, from, to, .. }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
     answer.stats.excluded.extend(state.lost.iter().map(note));
     answer

@@ -5,7 +5,7 @@ mod top;
 mod index;
 
 use flamelake_model::StatusError;
-use flamelake_model::function_series::{FunctionSeries, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionSeriesQuery, FunctionSeriesResult};
 
 pub(crate) use self::grid::{Grid, check_points, check_values};
 pub(crate) use self::top::TopFunctions;
@@ -20,7 +20,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &FunctionSeriesInput,
-    ) -> Result<FunctionSeries, StatusError> {
+    ) -> Result<FunctionSeriesResult, StatusError> {
         let Some(query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
         self.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await
     }

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ClusterMemberHandle, StoreGatewayApi, StoreGatewayQuery, StoreGateways};
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_api::roles::{ClusterMemberHandle, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -31,8 +31,8 @@ const PING_AFTER: Duration = Duration::from_millis(500);
 
 /// A client that divides the blocks of a query among the store-gateways. A block usually goes to the store-gateway that the hash ring
 /// assigns to it. If that one does not respond, the client tries another.
-pub struct ShardedGateways {
-    members: Arc<dyn StoreGateways>,
+pub struct ShardedStoreGatewayClient {
+    members: Arc<dyn StoreGatewayLocator>,
     partial: bool,
     clock: SharedClock,
     traffic: Mutex<Traffic>,
@@ -78,7 +78,7 @@ impl Attempts {
 /// `unanswered`.
 #[derive(Default)]
 struct Answers {
-    parts: Vec<(PartialAnswer, MemoryReservation)>,
+    parts: Vec<(PartialResultWithStats, MemoryReservation)>,
     /// One note for each set of blocks that no store-gateway has served.
     unanswered: Vec<String>,
 }
@@ -92,10 +92,10 @@ enum Delay {
     Slow,
 }
 
-impl ShardedGateways {
+impl ShardedStoreGatewayClient {
     /// Creates a client that distributes queries over `store_gateways`. If `allows_partial_results` is true, unreachable blocks are
     /// reported in the answer instead of failing the query.
-    pub fn new(store_gateways: Arc<dyn StoreGateways>, allows_partial_results: bool, clock: SharedClock) -> Self {
+    pub fn new(store_gateways: Arc<dyn StoreGatewayLocator>, allows_partial_results: bool, clock: SharedClock) -> Self {
         let traffic = Mutex::new(Traffic::new(clock.monotonic()));
         Self { members: store_gateways, partial: allows_partial_results, clock, traffic }
     }
@@ -204,7 +204,7 @@ impl ShardedGateways {
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
         };
-        query.query.limit_complete_tree_bytes(|bytes| bytes / calls);
+        query.query.lower_size_limit_for_complete_trees(|bytes| bytes / calls);
         let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
                 warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from another store-gateway");
@@ -247,15 +247,15 @@ fn is_unavailable(error: &StatusError) -> bool {
     error.code == ErrorCode::Unavailable
 }
 
-impl std::fmt::Debug for ShardedGateways {
+impl std::fmt::Debug for ShardedStoreGatewayClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("ShardedGateways")
+        f.write_str("ShardedStoreGatewayClient")
     }
 }
 
 #[async_trait]
-impl StoreGatewayApi for ShardedGateways {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+impl StoreGatewayApi for ShardedStoreGatewayClient {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing } = request;
         // With partial results, the query does not wait for store-gateways to join the ring.
         if !self.partial {

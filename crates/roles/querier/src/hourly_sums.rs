@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_catalog::{BlockMeta, CatalogState};
-use flamelake_model::query::Selection;
+use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 
@@ -82,7 +82,7 @@ impl HourlySums {
     }
 
     /// Changes a selection so that it skips hourly sums. This is for queries that need single profiles.
-    pub(crate) fn exclude(&self, selection: &mut Selection) {
+    pub(crate) fn exclude(&self, selection: &mut ProfileSelectionCriteria) {
         if self.overlap(selection.range.start().0, selection.range.end().0) {
             selection.selector = without_hourly_sums(&selection.selector);
         }
@@ -126,14 +126,14 @@ impl HourlySums {
         let matchers = selector
             .matchers()
             .iter()
-            .filter(|matcher| blocks.iter().any(|block| block.may_lack_label_of_matcher(matcher)));
+            .filter(|matcher| blocks.iter().any(|block| block.may_have_dropped_label_tested_by(matcher)));
         if let Some(names) = list(matchers.map(|matcher| matcher.name())) {
             text += &format!(
                 " Sums that were made without the label {names} (hourly_labels) are left out, because the selector needs it."
             );
         }
         let groups = group_by.iter().map(String::as_str).filter(|name| *name != label_name::SAMPLING_RULE);
-        if let Some(names) = list(groups.filter(|name| blocks.iter().any(|block| block.may_lack_label(name)))) {
+        if let Some(names) = list(groups.filter(|name| blocks.iter().any(|block| block.may_have_dropped_label(name)))) {
             text +=
                 &format!(" Sums that were made without the label {names} are in the group that has no value for it.");
         }
@@ -148,7 +148,7 @@ pub(crate) fn without_hourly_sums(selector: &Selector) -> Selector {
 
 /// Whether a selector can match hourly sums. It is false for the result of [`without_hourly_sums`].
 pub(crate) fn reads_hourly_sums(selector: &Selector) -> bool {
-    selector.may_match_label(label_name::HOURLY_SUM_WEIGHT, "100")
+    selector.may_match_series_with_label(label_name::HOURLY_SUM_WEIGHT, "100")
 }
 
 /// Quotes the first few label names, escapes them to ASCII, and joins them with "or". Returns `None` for an empty list.

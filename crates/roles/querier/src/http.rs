@@ -26,8 +26,8 @@ use flamelake_api::flamebearer::FlamebearerDocument;
 use flamelake_api::types::v1 as types;
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
-use flamelake_rpc::{HttpError, Tenancy};
-use flamelake_wire::parameters::{SampleParameters, parameters_from_pairs};
+use flamelake_rpc::{HttpError, TenancyMode};
+use flamelake_wire::parameters::{SampleFilterParameters, parameters_from_pairs};
 use http::{HeaderMap, header};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -39,7 +39,7 @@ use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
 use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{AnswerWithExclusions, Caller};
+use crate::service::{AnswerWithMissingDataList, Caller};
 use crate::{Querier, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
@@ -48,12 +48,12 @@ const GROUP_BY_MAX: usize = 256;
 #[derive(Clone)]
 struct Routes {
     querier: Querier,
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
 }
 
 impl Querier {
     /// Returns the plain HTTP routes of the public port.
-    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: TenancyMode) -> Router {
         let routes = Arc::new(Routes { querier: self.clone(), tenancy });
         // This route compresses its response itself, so it bypasses the compression layer.
         let packed = Router::new().route("/api/v1/pgo/go", get(pgo::go)).with_state(Arc::clone(&routes));
@@ -110,7 +110,7 @@ impl Params {
 
     /// Reads the filters on samples. Each term of the parameter `stacks`, such as `focus=…`, may also be given as a separate parameter.
     fn sample_filter(&self) -> SampleFilterInput {
-        let SampleParameters { profile_id, span_id, trace_id, call_site, stacks } = self.read();
+        let SampleFilterParameters { profile_id, span_id, trace_id, call_site, stacks } = self.read();
         let terms = self
             .0
             .iter()
@@ -177,7 +177,7 @@ fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs),
 
 async fn tenant_limits(State(routes): State<Arc<Routes>>, headers: HeaderMap) -> Result<Response, HttpError> {
     let tenants = routes.tenancy.tenants(&headers)?;
-    let limits = routes.querier.tenant_limits(tenants.single_for_read("limits")?);
+    let limits = routes.querier.tenant_limits(tenants.single_tenant_for_read("limits")?);
     Ok(Json(about::limits(&limits)).into_response())
 }
 
@@ -234,7 +234,7 @@ async fn render(
             Box::pin(ungrouped)
         )
     };
-    let AnswerWithExclusions { value: (graph, points, ungrouped), excluded } =
+    let AnswerWithMissingDataList { value: (graph, points, ungrouped), excluded } =
         Box::pin(querier.run(&caller, "render", all)).await?;
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
@@ -245,7 +245,7 @@ async fn render(
             groups,
         ))
     };
-    json(AnswerWithExclusions { value: document, excluded }).await
+    json(AnswerWithMissingDataList { value: document, excluded }).await
 }
 
 async fn render_diff(
@@ -312,24 +312,24 @@ fn label_query_params(params: &Params, querier: &Querier) -> Result<(i64, i64, V
 }
 
 /// Builds and serialises a document on a blocking thread, so that it does not delay other connections.
-async fn json<T, F>(document: AnswerWithExclusions<F>) -> Result<Response, HttpError>
+async fn json<T, F>(document: AnswerWithMissingDataList<F>) -> Result<Response, HttpError>
 where
     T: Serialize,
     F: FnOnce() -> Result<T, StatusError> + Send + 'static,
 {
-    let AnswerWithExclusions { value: build, excluded } = document;
+    let AnswerWithMissingDataList { value: build, excluded } = document;
     let written = run_blocking(move || {
         let document = build()?;
-        serde_json::to_vec(&document).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
+        serde_json::to_vec(&document).map_err(|_| StatusError::from_error_with_code(&QuerierError::Mismatch))
     });
     let value = written.await??;
-    Ok(answer(AnswerWithExclusions { value, excluded }, |bytes| {
+    Ok(answer(AnswerWithMissingDataList { value, excluded }, |bytes| {
         ([(header::CONTENT_TYPE, "application/json")], bytes).into_response()
     }))
 }
 
 /// Builds a response, and adds a header that lists the excluded data if the answer is partial.
-fn answer<T>(answer: AnswerWithExclusions<T>, respond: impl FnOnce(T) -> Response) -> Response {
+fn answer<T>(answer: AnswerWithMissingDataList<T>, respond: impl FnOnce(T) -> Response) -> Response {
     let mut response = respond(answer.value);
     if let Some(value) = partial_header(&answer.excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);

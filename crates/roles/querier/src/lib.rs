@@ -47,6 +47,6 @@ mod metrics;
 
 pub use config::QuerierConfig;
 pub use error::QuerierError;
-pub use gateways::ShardedGateways;
+pub use gateways::ShardedStoreGatewayClient;
 pub use overview::ServiceFindingsCallback;
 pub use service::{Querier, QuerierDeps};

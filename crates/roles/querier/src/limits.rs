@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_config::{Limits, MaxNodes};
+use flamelake_config::{FlameGraphNodeLimit, Limits};
 use flamelake_model::StatusError;
 
 /// The tenant limits that apply to a query. A value of 0 disables a limit.
@@ -48,14 +48,14 @@ impl QueryLimits {
     /// Extracts the query limits of one tenant.
     pub(crate) fn from_limits(limits: &Limits) -> Self {
         // Expired data may or may not have been deleted yet, and answers must not depend on that.
-        let lookback = least(limits.max_query_lookback, limits.total_retention());
+        let lookback = least(limits.max_query_lookback, limits.longest_retention_period());
         // Disable the limit on the length of the range if it is at least as long as the look-back period. It could then reject only ranges
         // that extend into the future, and the future has no data to read.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
             lookback,
-            retention: limits.total_retention(),
-            hourly_after: limits.age_for_hourly_sums().unwrap_or_default(),
+            retention: limits.longest_retention_period(),
+            hourly_after: limits.age_when_profiles_are_summed_hourly().unwrap_or_default(),
             length: if covers_all { Duration::ZERO } else { limits.max_query_length },
             samples: limits.max_query_samples,
             nodes_default: limits.max_flamegraph_nodes_default,
@@ -73,8 +73,8 @@ impl QueryLimits {
     }
 
     /// Validates the node limit that a request asks for, and applies the tenant's default and maximum.
-    pub(crate) fn max_nodes(&self, asked: i64) -> Result<MaxNodes, StatusError> {
-        MaxNodes::check(asked, self.nodes_default, self.nodes_max)
+    pub(crate) fn max_nodes(&self, asked: i64) -> Result<FlameGraphNodeLimit, StatusError> {
+        FlameGraphNodeLimit::from_requested_limit(asked, self.nodes_default, self.nodes_max)
     }
 
     /// Combines two sets of limits. For each limit, the stricter of the two values is used.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi};
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
+use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 
 use crate::failover::{FailoverDeadline, query_with_retry};
@@ -28,7 +28,7 @@ impl AllIngesters {
         &self,
         request: &IngesterQuery,
         marked: &MarkedIngesters,
-    ) -> Result<PartialAnswer, StatusError> {
+    ) -> Result<PartialResultWithStats, StatusError> {
         if self.members.is_empty() {
             return Err(StatusError::unavailable(
                 "the query cannot read recent profiles, because no ingester is registered: check that the ingesters are running",
@@ -38,12 +38,15 @@ impl AllIngesters {
             marked.ingester_filter(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
         let asked: Vec<_> = self.members.iter().filter(|member| may_have_rows(&member.name)).collect();
         if asked.is_empty() {
-            return Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() });
+            return Ok(PartialResultWithStats {
+                result: PartialResult::empty(&request.query),
+                stats: QueryStats::default(),
+            });
         }
         let mut shared = request.clone();
         // The query sets one size limit for all the complete call trees that ingesters send back. Divide that limit equally among the
         // ingesters.
-        shared.query.limit_complete_tree_bytes(|bytes| bytes / asked.len());
+        shared.query.lower_size_limit_for_complete_trees(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
             // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own
@@ -68,9 +71,9 @@ impl AllIngesters {
 }
 
 /// Builds an empty partial answer that reports what is missing.
-pub(crate) fn excluded_answer(query: &PartialQuery, note: String) -> PartialAnswer {
+pub(crate) fn excluded_answer(query: &PartialQuery, note: String) -> PartialResultWithStats {
     let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
-    PartialAnswer { result: PartialResult::empty(query), stats }
+    PartialResultWithStats { result: PartialResult::empty(query), stats }
 }
 
 #[cfg(test)]

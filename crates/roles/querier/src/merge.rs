@@ -2,14 +2,17 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::merge::QueryResultMerger;
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_pprof::PprofSum;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::error::QuerierError;
 
 /// Merges partial answers into one answer over all their rows.
-pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -> Result<PartialAnswer, StatusError> {
+pub(crate) async fn merge(
+    query: &PartialQuery,
+    mut parts: Vec<PartialResultWithStats>,
+) -> Result<PartialResultWithStats, StatusError> {
     if parts.len() == 1 {
         return Ok(parts.remove(0));
     }
@@ -26,17 +29,17 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
 }
 
 /// Runs the calls concurrently. Each result is charged to the memory budget while it waits for the others.
-pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>>>(
+pub(crate) async fn gather<F: Future<Output = Result<PartialResultWithStats, StatusError>>>(
     calls: impl IntoIterator<Item = F>,
-) -> Result<Vec<PartialAnswer>, StatusError> {
+) -> Result<Vec<PartialResultWithStats>, StatusError> {
     let charged = futures::future::try_join_all(calls.into_iter().map(await_and_charge)).await?;
     Ok(charged.into_iter().map(|(part, _)| part).collect())
 }
 
 /// Awaits a call and charges the size of its result to the memory budget.
 pub(crate) async fn await_and_charge(
-    call: impl Future<Output = Result<PartialAnswer, StatusError>>,
-) -> Result<(PartialAnswer, MemoryReservation), StatusError> {
+    call: impl Future<Output = Result<PartialResultWithStats, StatusError>>,
+) -> Result<(PartialResultWithStats, MemoryReservation), StatusError> {
     let part = call.await?;
     let charge = MemoryReservation::reserve(part.result.memory_bytes()).await;
     Ok((part, charge))
@@ -46,5 +49,7 @@ pub(crate) async fn await_and_charge(
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {
-    flamelake_runtime::spawn_blocking(work).await.map_err(|error| StatusError::from_coded(&QuerierError::Worker(error)))
+    flamelake_runtime::spawn_blocking(work)
+        .await
+        .map_err(|error| StatusError::from_error_with_code(&QuerierError::Worker(error)))
 }

@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Release};
-use flamelake_analysis::overview::level::UsualLevel;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic, measurement_display_name};
-use flamelake_analysis::overview::{KindCost, KindOverview, LabelCosts, Lead, Overview};
-use flamelake_analysis::reading::Note;
-use flamelake_analysis::report::GroupRow;
+use flamelake_analysis::overview::level::UsualTimeSeriesLevel;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic, measurement_display_name};
+use flamelake_analysis::overview::{
+    EndpointOrPodCostOfMeasurement, EndpointOrPodCosts, InvestigationHint, MeasurementOverview, ServiceOverviewResponse,
+};
+use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_analysis::report::LabelGroupRow;
 use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use futures::future::{BoxFuture, try_join_all};
@@ -41,11 +43,11 @@ pub type ServiceFindingsCallback = Arc<
 
 /// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
 struct Section {
-    overview: KindOverview,
-    change: Option<Lead>,
-    endpoints: Vec<(String, KindCost)>,
-    pods: Vec<(String, KindCost)>,
-    notes: Vec<Note>,
+    overview: MeasurementOverview,
+    change: Option<InvestigationHint>,
+    endpoints: Vec<(String, EndpointOrPodCostOfMeasurement)>,
+    pods: Vec<(String, EndpointOrPodCostOfMeasurement)>,
+    notes: Vec<QueryResultCaveat>,
     measured: Measurement,
 }
 
@@ -58,9 +60,10 @@ impl Querier {
         start: i64,
         end: i64,
         findings: &ServiceFindingsCallback,
-    ) -> Result<Overview, StatusError> {
+    ) -> Result<ServiceOverviewResponse, StatusError> {
         let selection = self.check_selection(caller, selector, start, end).await?;
-        let mut overview = Overview { from_ms: start, until_ms: end, ..Overview::default() };
+        let mut overview =
+            ServiceOverviewResponse { from_ms: start, until_ms: end, ..ServiceOverviewResponse::default() };
         overview.notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &[]);
         let Some(selection) = selection else { return Ok(overview) };
         overview.service = service_of(&selection.selector).ok_or_else(|| {
@@ -72,7 +75,7 @@ impl Querier {
             Ok(found) => (overview.findings, overview.releases) = found,
             Err(error) => {
                 let text = format!("The findings could not be read: {}.", error.message);
-                overview.notes.push(Note::new("findings_left_out", text));
+                overview.notes.push(QueryResultCaveat::new("findings_left_out", text));
             }
         }
 
@@ -88,11 +91,11 @@ impl Querier {
         let has_finding = |kind: FindingKind, source: &KindProfiles<'_>| {
             overview.findings.iter().any(|it| it.kind == kind && source.kind.types.contains(&it.profile_type))
         };
-        let mut leads = Vec::<Lead>::new();
+        let mut leads = Vec::<InvestigationHint>::new();
         for (source, section) in sources.iter().zip(&mut sections) {
             // Avoid duplicate reports about one function. A function that is called more often usually shows an increase in both CPU and
             // memory, so report only the first. Report neither if the function is already listed as a regression.
-            let is_reported = |lead: &Lead| {
+            let is_reported = |lead: &InvestigationHint| {
                 let function = &lead.to.function;
                 let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
                 !function.is_empty()
@@ -121,7 +124,7 @@ impl Querier {
 }
 
 /// Keeps the first [`KINDS_MAX`] kinds of measurement. If that drops any, it returns a note that names them by `title`.
-fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Note> {
+fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<QueryResultCaveat> {
     let found = kinds.len();
     if found <= KINDS_MAX {
         return None;
@@ -132,13 +135,13 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<No
         "The overview shows only {KINDS_MAX} of the {found} kinds of measurement of this service. Query the others separately: {}.",
         join_first_names(&dropped)
     );
-    Some(Note::new("kinds_left_out", text))
+    Some(QueryResultCaveat::new("kinds_left_out", text))
 }
 
 /// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
 /// and its costs by endpoint and pod.
 async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
-    let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS));
+    let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS));
     let measured = source.measure_without_idle_threads(pod_label).await?;
     let source = &source.with_stacks(&measured.stacks);
     let total = measured.totals.total();
@@ -148,14 +151,14 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     let (usual, usual_source) = read_usual(source, &points, step_ms).await?;
     let deviations = usual.map(|level| level.find_deviations(&points, step_ms, &total.value_unit)).unwrap_or_default();
     let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
-    let overview = KindOverview {
+    let overview = MeasurementOverview {
         functions: listed.cloned().collect(),
-        topic: Topic::from_kind(&source.kind),
+        topic: ServiceOverviewTopic::from_measurement_kind(&source.kind),
         title: source.title(),
         total,
         step_ms,
         timestamps: measured.totals.readings.timestamps(),
-        series: measured.totals.series(None),
+        series: measured.totals.values_by_time_step(None),
         usual: usual.map(|level| level.value),
         deviations,
         to: source.destination(),
@@ -169,7 +172,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     let pods = pod_label.map(|label| list_costs(source, label, measured.groups(label))).unwrap_or_default();
     let describe = |label: &String| {
         let title = measurement_display_name(&source.kind.name);
-        Note::new(
+        QueryResultCaveat::new(
             "filter_left_out",
             format!("{title} profiles have no label {label}, so that filter does not apply to them."),
         )
@@ -185,8 +188,9 @@ async fn read_usual<'a>(
     source: &KindProfiles<'a>,
     points: &[(i64, f64)],
     step_ms: i64,
-) -> Result<(Option<UsualLevel>, KindProfiles<'a>), StatusError> {
-    let level_of = |points: &[(i64, f64)]| UsualLevel::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
+) -> Result<(Option<UsualTimeSeriesLevel>, KindProfiles<'a>), StatusError> {
+    let level_of =
+        |points: &[(i64, f64)]| UsualTimeSeriesLevel::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
     let (start, end) = source.range();
     if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
         let yesterday = source.within(start - DAY_MS, end - DAY_MS);
@@ -200,24 +204,30 @@ async fn read_usual<'a>(
 }
 
 /// Pairs each value of `label` with its cost. Groups without the label or without any cost are skipped.
-fn list_costs(source: &KindProfiles<'_>, label: &str, groups: Vec<GroupRow>) -> Vec<(String, KindCost)> {
-    let cost = |group: GroupRow| {
+fn list_costs(
+    source: &KindProfiles<'_>,
+    label: &str,
+    groups: Vec<LabelGroupRow>,
+) -> Vec<(String, EndpointOrPodCostOfMeasurement)> {
+    let cost = |group: LabelGroupRow| {
         let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
         let to = source.with_label(label, &value).destination();
-        Some((value, KindCost { text: group.reading.text, share: group.share, to }))
+        Some((value, EndpointOrPodCostOfMeasurement { text: group.reading.text, share: group.share, to }))
     };
     groups.into_iter().filter_map(cost).collect()
 }
 
 /// Keeps the endpoints or pods with the largest share in any kind of measurement. CPU time alone would miss an endpoint that only waits.
-fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, KindCost)>) -> Vec<LabelCosts> {
-    let mut by_value = BTreeMap::<&String, Vec<KindCost>>::new();
+fn rank_values<'a>(
+    costs: impl Iterator<Item = &'a (String, EndpointOrPodCostOfMeasurement)>,
+) -> Vec<EndpointOrPodCosts> {
+    let mut by_value = BTreeMap::<&String, Vec<EndpointOrPodCostOfMeasurement>>::new();
     for (value, cost) in costs {
         by_value.entry(value).or_default().push(cost.clone());
     }
     let mut rows =
-        Vec::from_iter(by_value.into_iter().map(|(value, costs)| LabelCosts { value: value.clone(), costs }));
-    let largest_share = |row: &LabelCosts| row.costs.iter().map(|cost| cost.share).fold(0.0, f64::max);
+        Vec::from_iter(by_value.into_iter().map(|(value, costs)| EndpointOrPodCosts { value: value.clone(), costs }));
+    let largest_share = |row: &EndpointOrPodCosts| row.costs.iter().map(|cost| cost.share).fold(0.0, f64::max);
     rows.sort_by(|one, other| largest_share(other).total_cmp(&largest_share(one)));
     rows.truncate(ROWS);
     rows

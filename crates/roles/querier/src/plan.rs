@@ -8,10 +8,12 @@ mod summarised;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterQuery, LogWatermark, StoreGatewayQuery};
-use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, SelectorServices, Ulid};
+use flamelake_api::roles::{IngesterQuery, LastLogPositionInBlocks, StoreGatewayQuery};
+use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::heatmap::HeatmapDotKind;
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
+use flamelake_model::query::{
+    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, TimeSpan,
+};
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
@@ -43,11 +45,13 @@ pub(crate) trait Catalog: Send + Sync {
 #[async_trait]
 impl Catalog for CatalogStore {
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        Self::load(self, tenant).await.map_err(|error| StatusError::from_coded(&error))
+        Self::load(self, tenant).await.map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        self.load_without_listing(tenant).await.map_err(|error| StatusError::from_coded(&error))
+        self.load_without_periodic_object_listing(tenant)
+            .await
+            .map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
@@ -72,7 +76,7 @@ pub(crate) struct Plan {
     /// selector uses. This request therefore selects only the series that still have these labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
-    pub(crate) catalog_answer: Option<PartialAnswer>,
+    pub(crate) catalog_answer: Option<PartialResultWithStats>,
     /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because memory keeps their number
     /// small.
     rows: u64,
@@ -103,14 +107,14 @@ impl Plan {
                 Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
             });
             let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::join));
-            catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
+            catalog_answer = Some(PartialResultWithStats { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
                 // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
                 // label `pod`, although the sum may include profiles of pod `a`.
                 let selector = &query.selection().selector;
                 let lost = Vec::from_iter(
-                    selector.matchers().iter().filter(|matcher| block.may_lack_label_of_matcher(matcher)),
+                    selector.matchers().iter().filter(|matcher| block.may_have_dropped_label_tested_by(matcher)),
                 );
                 if lost.is_empty() {
                     blocks.push(ulid.to_string());
@@ -129,7 +133,7 @@ impl Plan {
             }
         }
         let watermarks =
-            state.covered.iter().map(|(log, through)| LogWatermark { log: log.clone(), through: *through });
+            state.covered.iter().map(|(log, through)| LastLogPositionInBlocks { log: log.clone(), through: *through });
         let ingesters = IngesterQuery {
             tenant: tenant.clone(),
             catalog_version: state.version,
@@ -224,19 +228,19 @@ struct BlockFilter<'a> {
     from: TimestampNs,
     to: TimestampNs,
     type_id: Option<String>,
-    selection: &'a Selection,
-    services: SelectorServices<'a>,
+    selection: &'a ProfileSelectionCriteria,
+    services: ServiceNamesInSelector<'a>,
     work: Work,
 }
 
 impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
-        let (from, to) = query.row_time_range();
+        let (from, to) = query.time_range_of_profiles_to_read();
         let selection = query.selection();
         // A query for push times must also find profiles without samples. The catalog does not list their types, so do not filter blocks by
         // type.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
-        let services = SelectorServices::from_selector(&selection.selector);
+        let services = ServiceNamesInSelector::from_selector(&selection.selector);
         let work = Work::of(query);
         Self { from, to, type_id: profile_type.map(ToString::to_string), selection, services, work }
     }
@@ -259,7 +263,7 @@ impl<'a> BlockFilter<'a> {
     fn selects(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64) -> bool {
         self.overlaps(min_ns, max_ns)
             && self.has_type(types)
-            && self.selection.selector.may_match_label(label_name::SERVICE_NAME, service)
+            && self.selection.selector.may_match_series_with_label(label_name::SERVICE_NAME, service)
     }
 
     /// Counts the samples or profiles of the matching partitions that the catalog lists.
@@ -304,7 +308,7 @@ mod tests {
     use super::*;
 
     /// Plans a query on one block of 100 s, in which the services `a` and `b` have 1,000 samples in 10 profiles each.
-    fn plan(selector: &str, until_s: i64, query: fn(Selection) -> PartialQuery) -> Plan {
+    fn plan(selector: &str, until_s: i64, query: fn(ProfileSelectionCriteria) -> PartialQuery) -> Plan {
         let partition = |part, service| {
             serde_json::json!({"part": part, "service_name": service, "profile_types": ["x:y:z:p:q"], "min_time_ns": 0,
                 "max_time_ns": 100_000_000_000_i64, "series": 1, "profiles": 10, "samples": 1000})
@@ -316,15 +320,16 @@ mod tests {
         let mut state = CatalogState::default();
         state.blocks.insert(ulid.parse().unwrap(), Arc::new(serde_json::from_str(&block.to_string()).unwrap()));
         let range = TimeRange::new(TimestampMs(0), TimestampMs(until_s * 1000)).unwrap();
-        let selection = Selection { profile_type: None, selector: Selector::parse(selector).unwrap(), range };
+        let selection =
+            ProfileSelectionCriteria { profile_type: None, selector: Selector::parse(selector).unwrap(), range };
         Plan::new(&TenantId::anonymous(), &state, &query(selection), false)
     }
 
-    fn tree(selection: Selection) -> PartialQuery {
+    fn tree(selection: ProfileSelectionCriteria) -> PartialQuery {
         PartialQuery::Tree { selection, filter: SampleFilter::default() }
     }
 
-    fn totals(selection: Selection) -> PartialQuery {
+    fn totals(selection: ProfileSelectionCriteria) -> PartialQuery {
         let filter = SampleFilter::default();
         let exemplars = ExemplarKind::None;
         PartialQuery::TimeSeries(TimeSeriesQuery { selection, filter, group_by: Vec::new(), step_ms: 1000, exemplars })

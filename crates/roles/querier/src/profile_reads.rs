@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
-use flamelake_model::coverage::PushCoverage;
+use flamelake_model::coverage::PushTimesAndSums;
 use flamelake_model::process::SampleLabelNames;
-use flamelake_model::query::{PartialQuery, PartialResult, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::Querier;
 use crate::coverage::CoverageInput;
-use crate::service::{AnswerWithExclusions, Caller, ResultPayload};
+use crate::service::{AnswerWithMissingDataList, Caller, ResultPayload};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -42,24 +42,24 @@ impl ProfileQueryRunner for Querier {
     async fn read_pushes(
         &self,
         tenant: &TenantId,
-        mut selection: Selection,
+        mut selection: ProfileSelectionCriteria,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(PushCoverage, SampleLabelNames), StatusError> {
+    ) -> Result<(PushTimesAndSums, SampleLabelNames), StatusError> {
         let caller = Caller::new(std::slice::from_ref(tenant), true);
         self.exclude_sums(&caller, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
         let mut sample_labels = SampleLabelNames::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
-        Ok((parts.pop().unwrap_or_else(|| PushCoverage::new(cell_ms)), sample_labels))
+        Ok((parts.pop().unwrap_or_else(|| PushTimesAndSums::new(cell_ms)), sample_labels))
     }
 }
 
 impl Querier {
     /// Restricts a selection to single profiles. The search for findings compares processes and minutes, which hourly sums no longer
     /// distinguish.
-    async fn exclude_sums(&self, caller: &Caller, selection: &mut Selection) -> Result<(), StatusError> {
+    async fn exclude_sums(&self, caller: &Caller, selection: &mut ProfileSelectionCriteria) -> Result<(), StatusError> {
         Box::pin(self.hourly_sums(caller, selection.range.start().0)).await?.exclude(selection);
         Ok(())
     }
@@ -77,7 +77,7 @@ impl Querier {
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let AnswerWithExclusions { value, excluded } = self.run(caller, "Findings", call).await?;
+        let AnswerWithMissingDataList { value, excluded } = self.run(caller, "Findings", call).await?;
         match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),

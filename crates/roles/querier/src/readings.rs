@@ -3,15 +3,15 @@
 mod tables;
 
 use flamelake_analysis::money::Prices;
-use flamelake_analysis::reading::{Note, ReadingQueryParams, Readings, TimeSteps};
-use flamelake_analysis::report::Report;
-use flamelake_analysis::totals::FilteredReadings;
+use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, QueryResultCaveat, TimeSteps};
+use flamelake_analysis::report::AggregatedProfileReport;
+use flamelake_analysis::totals::FilteredProfileAggregates;
 use flamelake_analysis::weighted_tree::CallListLimits;
-use flamelake_model::function_series::{FunctionSeriesQuery, FunctionValue};
+use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotalValue};
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::MemoryReservation;
-use flamelake_wire::parameters::Part;
+use flamelake_wire::parameters::OptionalReportPart;
 
 use self::tables::TableReader;
 use crate::Querier;
@@ -35,8 +35,8 @@ pub(crate) struct ReadingsInput {
     /// Whether the request sets the time between points. If false, the step of `query` is ignored, and one is chosen from the length of the
     /// range.
     pub(crate) is_step_given: bool,
-    pub(crate) parts: Vec<Part>,
-    pub(crate) by: FunctionValue,
+    pub(crate) parts: Vec<OptionalReportPart>,
+    pub(crate) by: SelfOrTotalValue,
     /// The maximum number of groups, of functions and of packages.
     pub(crate) limit: usize,
     /// The depth of callers and callees.
@@ -45,20 +45,22 @@ pub(crate) struct ReadingsInput {
 }
 
 impl ReadingsInput {
-    fn has(&self, part: Part) -> bool {
+    fn has(&self, part: OptionalReportPart) -> bool {
         self.parts.contains(&part)
     }
 
     fn has_steps(&self) -> bool {
-        self.has(Part::Series) || self.has(Part::Sums) || self.has(Part::FunctionSeries)
+        self.has(OptionalReportPart::Series)
+            || self.has(OptionalReportPart::Sums)
+            || self.has(OptionalReportPart::FunctionSeries)
     }
 
     /// Returns the function whose callers, callees or source lines the request asks for. Returns `None` if it asks for none of these. A
     /// request for callees alone may omit the function, and then gets the whole call tree.
     fn focus(&self) -> Result<Option<String>, StatusError> {
-        let needs_one = self.has(Part::Callers) || self.has(Part::Lines);
+        let needs_one = self.has(OptionalReportPart::Callers) || self.has(OptionalReportPart::Lines);
         match &self.query.functions {
-            _ if !needs_one && !self.has(Part::Callees) => Ok(None),
+            _ if !needs_one && !self.has(OptionalReportPart::Callees) => Ok(None),
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
             FunctionsInput::All if !needs_one => Ok(None),
             _ => Err(StatusError::invalid_argument(
@@ -85,7 +87,11 @@ impl CheckedReadings<'_> {
 
 impl Querier {
     /// Builds the report of a selection: its rate or average, and the requested parts, such as groups, functions or the flame graph.
-    pub(crate) async fn readings(&self, caller: &Caller, input: &ReadingsInput) -> Result<Report, StatusError> {
+    pub(crate) async fn readings(
+        &self,
+        caller: &Caller,
+        input: &ReadingsInput,
+    ) -> Result<AggregatedProfileReport, StatusError> {
         let focus = input.focus()?;
         let max_nodes = self.limits(caller).max_nodes(input.max_nodes)?.0;
         let untyped = FunctionSeriesInput { profile_type: ANY_TYPE.to_owned(), ..input.query.clone() };
@@ -110,7 +116,11 @@ impl Querier {
         all.next().filter(|first| all.all(|other| other == *first))
     }
 
-    async fn report(&self, caller: &Caller, checked: &CheckedReadings<'_>) -> Result<Report, StatusError> {
+    async fn report(
+        &self,
+        caller: &Caller,
+        checked: &CheckedReadings<'_>,
+    ) -> Result<AggregatedProfileReport, StatusError> {
         let CheckedReadings { input, query, .. } = checked;
         let step_ms = (input.has_steps() && input.is_step_given).then_some(query.step_ms);
         check_points(TimeSteps::new(query.selection.range, step_ms).count() as i128)?;
@@ -119,18 +129,19 @@ impl Querier {
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
         let ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
         let unit = types[0].sample_unit.clone();
-        let reads_samples =
-            query.filter.drops_stacks() || input.parts.iter().any(|part| !matches!(part, Part::Series | Part::Sums));
+        let reads_samples = query.filter.drops_stacks()
+            || input.parts.iter().any(|part| !matches!(part, OptionalReportPart::Series | OptionalReportPart::Sums));
         let detail = if reads_samples { Detail::Samples } else { Detail::Totals };
         let (weighted, readings) =
             ResolvedSelection::resolve(self, caller, &selections, query, step_ms, detail).await?;
         let unweighted = ResolvedSelection::unweighted(self, caller, &selections, &query.filter);
-        let mut tables = TableReader::new(checked, weighted, unweighted, input.has_steps().then(|| readings.steps()));
+        let mut tables =
+            TableReader::new(checked, weighted, unweighted, input.has_steps().then(|| readings.time_steps()));
         let (samples, _charges) = tables.read_kept_samples(&unit).await?;
-        let totals = FilteredReadings { samples, readings };
+        let totals = FilteredProfileAggregates { samples, readings };
 
         let range = (query.selection.range.start().0, query.selection.range.end().0);
-        let mut report = Report::new(ids, unit, range, totals.total());
+        let mut report = AggregatedProfileReport::new(ids, unit, range, totals.total());
         // `is_stored` comes from the list of profile types, which omits types whose profiles are all empty. So report the type as missing
         // only if no pushed profiles of it were found either.
         if !is_stored && report.total.profiles == 0 {
@@ -158,29 +169,29 @@ impl Querier {
 
 /// Adds the time series of the whole selection to the report, and one row per group with that group's time series.
 fn with_groups(
-    mut report: Report,
-    totals: &FilteredReadings,
+    mut report: AggregatedProfileReport,
+    totals: &FilteredProfileAggregates,
     group_by: &[String],
     input: &ReadingsInput,
-) -> Result<Report, StatusError> {
+) -> Result<AggregatedProfileReport, StatusError> {
     if input.has_steps() {
         report.step_ms = totals.readings.step_ms();
         report.timestamps = totals.readings.timestamps();
-        report.series = totals.series(None);
+        report.series = totals.values_by_time_step(None);
     }
-    if input.has(Part::Sums) {
-        report.sums = totals.sums(None);
+    if input.has(OptionalReportPart::Sums) {
+        report.sums = totals.sample_sums_by_time_step(None);
     }
     let mut groups = totals.groups(group_by);
     report.groups_found = groups.len();
     groups.truncate(input.limit);
     check_values(groups.len(), "groups", report.timestamps.len())?;
     for (group, mut row) in groups {
-        if input.has(Part::Series) {
-            row.series = totals.series(Some(&group));
+        if input.has(OptionalReportPart::Series) {
+            row.series = totals.values_by_time_step(Some(&group));
         }
-        if input.has(Part::Sums) {
-            row.sums = totals.sums(Some(&group));
+        if input.has(OptionalReportPart::Sums) {
+            row.sums = totals.sample_sums_by_time_step(Some(&group));
         }
         report.groups.push(row);
     }
@@ -189,21 +200,26 @@ fn with_groups(
 }
 
 /// Builds the empty report for a range that is entirely older than the look-back limit.
-fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
+fn too_old(input: &ReadingsInput) -> Result<AggregatedProfileReport, StatusError> {
     let FunctionSeriesInput { profile_type, end, .. } = &input.query;
     let profile_type = presumed_type(profile_type)?;
     let unit = profile_type.sample_unit.clone();
     let steps = TimeSteps::new(TimeRange::since(TimestampMs(i64::MAX)), None);
-    let nothing = Readings::new(
+    let nothing = AggregatedProfileValues::new(
         Vec::new(),
-        ReadingQueryParams { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabelNames::default() },
+        ProfileAggregationParams {
+            profile_type,
+            steps,
+            group_by: Vec::new(),
+            sample_labels: SampleLabelNames::default(),
+        },
     );
-    Ok(Report::new(Vec::new(), unit, (*end, *end), nothing.total()))
+    Ok(AggregatedProfileReport::new(Vec::new(), unit, (*end, *end), nothing.total()))
 }
 
 /// Estimates the memory that a report and its JSON need.
-fn response_bytes(report: &Report) -> usize {
-    let Report { groups, functions, packages, callers, callees, lines, places, .. } = report;
+fn response_bytes(report: &AggregatedProfileReport) -> usize {
+    let AggregatedProfileReport { groups, functions, packages, callers, callees, lines, places, .. } = report;
     let rows =
         groups.len() + functions.len() + packages.len() + callers.len() + callees.len() + lines.len() + places.len();
     let of_groups = groups.iter().map(|row| row.series.len() + row.sums.len());
@@ -212,6 +228,7 @@ fn response_bytes(report: &Report) -> usize {
 }
 
 /// Returns a note if a table lists fewer rows than were found. `rows` says what the rows are, such as "functions".
-fn rows_left_out(listed: usize, found: usize, rows: &str) -> Option<Note> {
-    (listed < found).then(|| Note::new("rows_left_out", format!("The list has the first {listed} of {found} {rows}.")))
+fn rows_left_out(listed: usize, found: usize, rows: &str) -> Option<QueryResultCaveat> {
+    (listed < found)
+        .then(|| QueryResultCaveat::new("rows_left_out", format!("The list has the first {listed} of {found} {rows}.")))
 }

@@ -6,7 +6,7 @@ use flamelake_api::querier::v1;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
-use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMeta, append_metadata_to_encoded};
+use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMetadata, try_append_metadata_to_encoded_pprof};
 use prost::Message as _;
 
 use crate::error::QuerierError;
@@ -27,10 +27,10 @@ pub(crate) enum ProfileConsumer {
 }
 
 impl ProfileConsumer {
-    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> PprofMeta {
+    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> PprofMetadata {
         match self {
-            Self::Program => PprofMeta::for_api_query(profile_type, end),
-            Self::File => PprofMeta::for_file(profile_type, end, coverage),
+            Self::Program => PprofMetadata::for_api_query(profile_type, end),
+            Self::File => PprofMetadata::for_file(profile_type, end, coverage),
         }
     }
 }
@@ -62,7 +62,7 @@ pub(crate) fn encode_whole_profile(
     end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
-    if append_metadata_to_encoded(&mut bytes, reader == ProfileConsumer::File, |coverage| {
+    if try_append_metadata_to_encoded_pprof(&mut bytes, reader == ProfileConsumer::File, |coverage| {
         reader.meta(kind, end, coverage)
     }) {
         return Ok(bytes);
@@ -72,12 +72,12 @@ pub(crate) fn encode_whole_profile(
 
 /// Decodes the output of [`encode_profile`] into its protobuf message.
 pub(crate) fn decode_message(encoded: &[u8]) -> Result<pprof::Profile, StatusError> {
-    pprof::Profile::decode(encoded).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
+    pprof::Profile::decode(encoded).map_err(|_| StatusError::from_error_with_code(&QuerierError::Mismatch))
 }
 
 /// Decodes a merged profile into a builder. It takes ownership of the bytes, so that they are freed before the profile is truncated.
 pub(crate) fn decode_builder(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
     let mut builder = PprofBuilder::new();
-    builder.merge_encoded(&bytes).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
+    builder.merge_encoded(&bytes).map_err(|_| StatusError::from_error_with_code(&QuerierError::Mismatch))?;
     Ok(builder)
 }

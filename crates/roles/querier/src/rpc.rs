@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::FastStacktracesResponse;
+use flamelake_api::FastEncodingStacktracesResponse;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
 use flamelake_model::query::{GoPgoOptions, TimeSpan};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_rpc::{Idempotent, Reply, RequestContext, RpcRouter};
+use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
 use http::{HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::render::ProfileConsumer;
-use crate::service::{AnswerWithExclusions, Caller};
+use crate::service::{AnswerWithMissingDataList, Caller};
 use crate::{Querier, about, range_cut};
 
 /// The response header that lists the data that an answer had to exclude.
@@ -42,7 +42,7 @@ macro_rules! in_turn {
 macro_rules! method {
     ($router:expr, $querier:expr, $name:literal, $handler:expr) => {{
         let path = concat!("/querier.v1.QuerierService/", $name);
-        $router.unary_with_headers(path, Idempotent::Yes, in_turn!($querier, $name, $handler))
+        $router.with_unary_method_returning_headers(path, MethodIdempotence::Yes, in_turn!($querier, $name, $handler))
     }};
 }
 
@@ -60,7 +60,7 @@ impl Querier {
         let router = stacktraces(router, self.clone(), async_queries.unwrap_or_else(|| Arc::new(self.clone())));
         let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
         let export = in_turn!(self, "SelectMergeProfile", merge_profile);
-        let router = router.unary_encoded(
+        let router = router.with_unary_method_returning_protobuf_bytes(
             "/querier.v1.QuerierService/SelectMergeProfile",
             flamelake_api::profile_to_json,
             export,
@@ -75,9 +75,9 @@ impl Querier {
 
 /// Registers `SelectMergeStacktraces`, which asynchronous queries may answer instead of the querier.
 fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn StacktraceMerger>) -> RpcRouter {
-    router.unary_with_headers(
+    router.with_unary_method_returning_headers(
         "/querier.v1.QuerierService/SelectMergeStacktraces",
-        Idempotent::Yes,
+        MethodIdempotence::Yes,
         move |context, request: v1::SelectMergeStacktracesRequest| {
             let querier = querier.clone();
             let answers = Arc::clone(&answers);
@@ -85,7 +85,10 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn StacktraceM
                 // If the look-back limit shortens the range, a response header must say so. An asynchronous query validates its range in
                 // another task, which cannot set that header, so check the range here.
                 querier.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);
-                Ok(answers.merge_stacktraces(context.tenants.as_slice(), request).await?.map(FastStacktracesResponse))
+                Ok(answers
+                    .merge_stacktraces(context.tenants.as_slice(), request)
+                    .await?
+                    .map(FastEncodingStacktracesResponse))
             })
         },
     )
@@ -97,7 +100,7 @@ impl StacktraceMerger for Querier {
         &self,
         tenants: &[TenantId],
         request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithMissingDataList<v1::SelectMergeStacktracesResponse>, StatusError> {
         if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
                 "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
@@ -115,14 +118,14 @@ fn caller(context: &RequestContext) -> Caller {
 }
 
 async fn reply<T>(
-    call: impl Future<Output = Result<AnswerWithExclusions<T>, StatusError>>,
-) -> Result<Reply<T>, StatusError> {
+    call: impl Future<Output = Result<AnswerWithMissingDataList<T>, StatusError>>,
+) -> Result<ResponseWithHeaders<T>, StatusError> {
     let (answer, mut headers) = range_cut::with_header(call).await;
     let answer = answer?;
     if let Some(value) = partial_header(&answer.excluded) {
         headers.insert(PARTIAL_HEADER, value);
     }
-    Ok(Reply { message: answer.value, headers })
+    Ok(ResponseWithHeaders { message: answer.value, headers })
 }
 
 pub(crate) fn partial_header(excluded: &[String]) -> Option<HeaderValue> {

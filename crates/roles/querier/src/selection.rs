@@ -11,21 +11,21 @@ mod types;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::function_table::FunctionTable;
+use flamelake_analysis::function_table::FunctionCostTable;
 use flamelake_analysis::goroutines::list_leaf_frames_to_skip;
-use flamelake_analysis::reading::{Measure, Readings, TimeSteps};
-use flamelake_analysis::report::ScaledTree;
+use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, TimeSteps};
+use flamelake_analysis::report::ScaledFlameGraph;
 use flamelake_analysis::step_costs::CostsByTimeStep;
 use flamelake_analysis::totals::IncludedSamples;
 use flamelake_analysis::weighted_tree::{
     WeightedTree, scale_down_for_javascript, to_integer_weights, tree_view_to_flame_graph,
 };
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery};
-use flamelake_model::function_sums::FunctionSums;
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
-use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::MatchOp;
-use flamelake_model::top_k::{GlobalTopK, TopKRequest, TreeSet};
+use flamelake_model::top_k::{CallTreeSet, HeaviestNodesOfAllServers, HeaviestNodesRequest};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
@@ -64,7 +64,7 @@ impl Querier {
         caller: &Caller,
         mut query: FunctionSeriesQuery,
         owner: SelfValueOwner,
-    ) -> Result<FunctionSeries, StatusError> {
+    ) -> Result<FunctionSeriesResult, StatusError> {
         if owner == SelfValueOwner::OutsideRuntime {
             query.filter.leaf_skips = runtime_leaf_skips(&query.selection);
         }
@@ -74,7 +74,7 @@ impl Querier {
 
 /// Returns patterns for the runtime functions that are skipped when looking for the innermost function of a stack. For example, goroutine
 /// profiles skip Go's runtime. The result depends on the profile type of `selection`.
-fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
+fn runtime_leaf_skips(selection: &ProfileSelectionCriteria) -> Vec<FunctionRegex> {
     selection.profile_type.as_ref().map(|id| list_leaf_frames_to_skip(&id.to_string())).unwrap_or_default()
 }
 
@@ -82,7 +82,7 @@ fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
 /// multiplied by the set's `factor`, and the products are added.
 #[derive(Clone, Debug)]
 struct WeightGroup {
-    selection: Selection,
+    selection: ProfileSelectionCriteria,
     filter: SampleFilter,
     factor: f64,
     sample_labels: SampleLabelNames,
@@ -104,11 +104,11 @@ impl<'a> ResolvedSelection<'a> {
     pub(crate) async fn resolve(
         querier: &'a Querier,
         caller: &'a Caller,
-        selections: &[Selection],
+        selections: &[ProfileSelectionCriteria],
         query: &FunctionSeriesQuery,
         step_ms: Option<i64>,
         detail: Detail,
-    ) -> Result<(Self, Readings), StatusError> {
+    ) -> Result<(Self, AggregatedProfileValues), StatusError> {
         let profile_ids = query.filter.profile_ids.clone();
         let group_by = query.group_by.clone();
         let may_pool = detail != Detail::Processes;
@@ -122,13 +122,13 @@ impl<'a> ResolvedSelection<'a> {
             // - The value is a gauge, such as memory in use, which must be averaged per process.
             let has_filters = detail == Detail::Samples && weights.iter().any(|group| group.ranges.is_some());
             if input.may_pool
-                && readings.has_pooled_processes()
-                && (has_filters || readings.total().measure != Measure::Rate)
+                && readings.has_sums_over_multiple_processes()
+                && (has_filters || readings.total().measure != AggregationMethod::Rate)
             {
                 input.may_pool = false;
                 continue;
             }
-            let labels = readings.sample_labels();
+            let labels = readings.per_sample_label_names();
             let skips = runtime_leaf_skips(&selections[0]);
             let groups = weights.into_iter().map(|group| {
                 let processes =
@@ -146,10 +146,10 @@ impl<'a> ResolvedSelection<'a> {
     pub(crate) fn unweighted(
         querier: &'a Querier,
         caller: &'a Caller,
-        selections: &[Selection],
+        selections: &[ProfileSelectionCriteria],
         filter: &SampleFilter,
     ) -> Self {
-        let group = |selection: &Selection| {
+        let group = |selection: &ProfileSelectionCriteria| {
             let filter = SampleFilter { leaf_skips: runtime_leaf_skips(selection), ..filter.clone() };
             WeightGroup {
                 selection: selection.clone(),
@@ -241,7 +241,7 @@ impl<'a> ResolvedSelection<'a> {
         group_by: &[String],
         steps: Option<TimeSteps>,
         mut sum: T,
-        add: fn(&mut T, FunctionSeries, f64) -> usize,
+        add: fn(&mut T, FunctionSeriesResult, f64) -> usize,
     ) -> Result<(T, MemoryReservation), StatusError> {
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
@@ -267,7 +267,7 @@ impl<'a> ResolvedSelection<'a> {
         steps: Option<TimeSteps>,
     ) -> Result<(CostsByTimeStep, MemoryReservation), StatusError> {
         let add = |costs: &mut CostsByTimeStep, part, factor| {
-            costs.add(part, factor);
+            costs.add_weighted_series(part, factor);
             costs.memory_bytes()
         };
         self.fold_series(FunctionSelector::Names(functions), group_by, steps, CostsByTimeStep::new(steps), add).await
@@ -300,14 +300,14 @@ impl<'a> ResolvedSelection<'a> {
     pub(crate) async fn table(
         &self,
         functions: &FunctionSelector,
-    ) -> Result<(FunctionTable, MemoryReservation), StatusError> {
-        let mut table = FunctionTable::default();
+    ) -> Result<(FunctionCostTable, MemoryReservation), StatusError> {
+        let mut table = FunctionCostTable::default();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let query = PartialQuery::FunctionSums { selection, filter, functions: functions.clone() };
-            let part: FunctionSums = self.querier.execute(self.caller, query).await?;
-            let add = move |table: &mut FunctionTable| {
-                table.add(&part, factor);
+            let part: SelfAndTotalByFunction = self.querier.execute(self.caller, query).await?;
+            let add = move |table: &mut FunctionCostTable| {
+                table.add_function_sums(&part, factor);
                 table.memory_bytes()
             };
             table = add_charged(table, &mut charge, add).await?;
@@ -317,7 +317,11 @@ impl<'a> ResolvedSelection<'a> {
 
     /// Reads only the `max_nodes` nodes of the call tree with the largest values, which is all that a flame graph shows. `sum` is the plain
     /// total of the selected profiles, before weighting. Returns `None` if the caller must read the whole tree instead.
-    pub(crate) async fn top_k(&self, max_nodes: Option<usize>, sum: i64) -> Result<Option<ScaledTree>, StatusError> {
+    pub(crate) async fn top_k(
+        &self,
+        max_nodes: Option<usize>,
+        sum: i64,
+    ) -> Result<Option<ScaledFlameGraph>, StatusError> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
         // addition. `scale` converts the result back.
@@ -328,7 +332,7 @@ impl<'a> ResolvedSelection<'a> {
             .zip(weights)
             .map(|(group, weight)| (group.selection.clone(), group.filter.clone(), weight));
         let is_weighted = factors.len() > 1;
-        let draw = move |top_k: GlobalTopK<1>| {
+        let draw = move |top_k: HeaviestNodesOfAllServers<1>| {
             let drawn = tree_view_to_flame_graph(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
             if is_weighted { scale_down_for_javascript(drawn) } else { drawn }
         };
@@ -340,12 +344,12 @@ impl<'a> ResolvedSelection<'a> {
         let mut tree = WeightedTree::default();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let trees = self.querier.tree_set(self.caller, selection, filter, TopKRequest::default()).await?;
-            charge.set(tree.memory_bytes() + trees.memory_bytes()).await;
+            let trees = self.querier.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?;
+            charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
             let part = run_blocking(move || trees.into_tree()).await?;
-            charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
+            charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
             let add = move |tree: &mut WeightedTree| {
-                tree.add(part, factor);
+                tree.add_tree_with_weight(part, factor);
                 tree.memory_bytes()
             };
             tree = add_charged(tree, &mut charge, add).await?;
@@ -359,12 +363,14 @@ impl<'a> ResolvedSelection<'a> {
     }
 
     /// Reads the complete call trees of each group of equally weighted profiles. The weights are not applied.
-    pub(crate) async fn tree_sets(&self) -> Result<(Vec<TreeSet>, MemoryReservation), StatusError> {
+    pub(crate) async fn tree_sets(&self) -> Result<(Vec<CallTreeSet>, MemoryReservation), StatusError> {
         let mut parts = Vec::new();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            parts.push(self.querier.tree_set(self.caller, selection, filter, TopKRequest::default()).await?);
-            charge.set(parts.iter().map(TreeSet::memory_bytes_without_merge).sum::<usize>()).await;
+            parts.push(self.querier.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?);
+            charge
+                .resize_to_bytes(parts.iter().map(CallTreeSet::memory_bytes_without_merge_overhead).sum::<usize>())
+                .await;
         }
         Ok((parts, charge))
     }
@@ -377,6 +383,6 @@ async fn add_charged<T: Send + 'static>(
     add: impl FnOnce(&mut T) -> usize + Send + 'static,
 ) -> Result<T, StatusError> {
     let (bytes, sum) = run_blocking(move || (add(&mut sum), sum)).await?;
-    charge.set(bytes).await;
+    charge.resize_to_bytes(bytes).await;
     Ok(sum)
 }

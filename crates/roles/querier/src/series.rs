@@ -59,7 +59,7 @@ fn exemplar(exemplar: &ExemplarCandidate) -> v1::Exemplar {
         timestamp: exemplar.timestamp.0,
         profile_id: exemplar.profile_id.to_string(),
         value: exemplar.value,
-        labels: flamelake_api::label_pairs(&exemplar.labels),
+        labels: flamelake_api::labels_to_protobuf_pairs(&exemplar.labels),
         ..v1::Exemplar::default()
     }
 }

@@ -23,11 +23,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::meter::UsageMeter;
-use flamelake_api::roles::{IngestersForQueries, OwnCodeCorrections, StoreGatewayApi};
+use flamelake_api::roles::{IngestersForQueries, OwnCodeRuleStore, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
-pub(crate) use flamelake_model::AnswerWithExclusions;
-use flamelake_model::query::{PartialQuery, Selection};
+pub(crate) use flamelake_model::AnswerWithMissingDataList;
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs};
 use flamelake_runtime::clock::SharedClock;
@@ -80,7 +80,7 @@ impl std::fmt::Debug for QuerierDeps {
 #[derive(Clone)]
 pub struct Querier {
     shared: Arc<Shared>,
-    own_code: Option<Arc<dyn OwnCodeCorrections>>,
+    own_code: Option<Arc<dyn OwnCodeRuleStore>>,
 }
 
 struct Shared {
@@ -199,10 +199,10 @@ impl Querier {
         caller: &Caller,
         method: &'static str,
         call: impl Future<Output = Result<T, StatusError>> + Send,
-    ) -> Result<AnswerWithExclusions<T>, StatusError> {
+    ) -> Result<AnswerWithMissingDataList<T>, StatusError> {
         let mut answer = None;
         self.run_boxed(caller, method, Box::pin(call.map_ok(|value| answer = Some(value)))).await?;
-        Ok(AnswerWithExclusions {
+        Ok(AnswerWithMissingDataList {
             value: answer.expect("a call that succeeds stores its answer"),
             excluded: caller.list_excluded(),
         })
@@ -238,7 +238,7 @@ impl Querier {
             // If the call and the timer are both ready, the finished answer wins.
             biased;
             result = call => result,
-            () = self.shared.clock.sleep(timeout) => Err(StatusError::from_coded(&QuerierError::Timeout { timeout })),
+            () = self.shared.clock.sleep(timeout) => Err(StatusError::from_error_with_code(&QuerierError::Timeout { timeout })),
         }
     }
 
@@ -274,7 +274,7 @@ impl Querier {
             check_selected_ids(&query)?;
         }
         caller.excluded.lock().extend(answer.stats.excluded);
-        T::from_result(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))
+        T::from_result(answer.result).ok_or_else(|| StatusError::from_error_with_code(&QuerierError::Mismatch))
     }
 
     /// Records a notice for the user if part of the query's range is stored as one sum per hour instead of single profiles. Call it after
@@ -287,7 +287,7 @@ impl Querier {
             PartialQuery::Coverage(query) => &query.group_by[..],
             _ => &[],
         };
-        let Selection { range, selector, .. } = query.selection();
+        let ProfileSelectionCriteria { range, selector, .. } = query.selection();
         let text = self.cached_hourly_sums(caller).describe(range.start().0, range.end().0, selector, group_by);
         range_cut::record_sums_notice(text.as_deref());
     }

@@ -4,22 +4,25 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{EmptyRangeQuery, GroupTotal, WindowQuery, WindowTotalsReader};
+use flamelake_api::roles::{IsTimeRangeEmptyQuery, LabelGroupTotal, TimeWindowTotalsQuery, TimeWindowTotalsReader};
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialFunctionSeries, PartialTimeSeries};
-use flamelake_model::recording_rule::RecordedAggregation;
+use flamelake_model::query::{PartialTimeSeries, TimeSeriesOfFunction};
+use flamelake_model::recording_rule::RecordingRuleAggregation;
 
 use crate::Querier;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
-use crate::service::{AnswerWithExclusions, Caller};
+use crate::service::{AnswerWithMissingDataList, Caller};
 
 #[async_trait]
-impl WindowTotalsReader for Querier {
-    async fn window_totals(&self, query: WindowQuery) -> Result<AnswerWithExclusions<Vec<GroupTotal>>, StatusError> {
+impl TimeWindowTotalsReader for Querier {
+    async fn window_totals(
+        &self,
+        query: TimeWindowTotalsQuery,
+    ) -> Result<AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError> {
         let caller = Caller::new(std::slice::from_ref(&query.tenant), true);
         let asked = async {
             match query.function.clone() {
-                _ if query.value != RecordedAggregation::Sum => Box::pin(self.averages(&caller, &query)).await,
+                _ if query.value != RecordingRuleAggregation::Sum => Box::pin(self.averages(&caller, &query)).await,
                 None => Box::pin(self.totals(&caller, &query)).await,
                 Some(function) => Box::pin(self.totals_of(function, &caller, &query)).await,
             }
@@ -27,7 +30,7 @@ impl WindowTotalsReader for Querier {
         Box::pin(self.run(&caller, "RecordingRule", asked)).await
     }
 
-    async fn is_silent(&self, query: EmptyRangeQuery) -> bool {
+    async fn is_silent(&self, query: IsTimeRangeEmptyQuery) -> bool {
         silence::is_silent(self.fan_out(), &query).await.unwrap_or(false)
     }
 }
@@ -35,7 +38,11 @@ impl WindowTotalsReader for Querier {
 /// These methods compute the value of a recording rule in one time window. They query a time series whose step is the length of the window,
 /// which returns two points. The first belongs to the previous window, so only the second is used.
 impl Querier {
-    async fn totals(&self, caller: &Caller, query: &WindowQuery) -> Result<Vec<GroupTotal>, StatusError> {
+    async fn totals(
+        &self,
+        caller: &Caller,
+        query: &TimeWindowTotalsQuery,
+    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let input = SeriesInput {
             profile_type: query.profile_type.to_string(),
             label_selector: query.selector.to_string(),
@@ -48,7 +55,7 @@ impl Querier {
         let parts = self.series_sums(caller, &input).await?;
         let total = |part: PartialTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
-            Some(GroupTotal { group: part.group, total: point.sum })
+            Some(LabelGroupTotal { group: part.group, total: point.sum })
         };
         Ok(parts.into_iter().filter_map(total).collect())
     }
@@ -57,8 +64,8 @@ impl Querier {
         &self,
         function: String,
         caller: &Caller,
-        query: &WindowQuery,
-    ) -> Result<Vec<GroupTotal>, StatusError> {
+        query: &TimeWindowTotalsQuery,
+    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let input = FunctionSeriesInput {
             profile_type: query.profile_type.to_string(),
             label_selector: query.selector.to_string(),
@@ -70,15 +77,15 @@ impl Querier {
             ..FunctionSeriesInput::default()
         };
         let series = self.function_series(caller, &input).await?;
-        let total = |part: PartialFunctionSeries| {
+        let total = |part: TimeSeriesOfFunction| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
-            Some(GroupTotal { group: part.group, total: point.total })
+            Some(LabelGroupTotal { group: part.group, total: point.total })
         };
         Ok(series.functions.into_iter().filter_map(total).collect())
     }
 }
 
-fn seconds(query: &WindowQuery) -> f64 {
+fn seconds(query: &TimeWindowTotalsQuery) -> f64 {
     (query.end_ms - query.start_ms) as f64 / 1000.0
 }
 

@@ -12,12 +12,13 @@ use std::sync::{Arc, Weak};
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_debuginfo::QuerySymbolTables;
-use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialQuery, PartialResult};
-use flamelake_model::top_k::{CallTrie, TopKRequest};
+use flamelake_debuginfo::SymbolTablesSeenByQuery;
+use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats};
+use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    CacheKey, CacheValue, QueryCache, ServiceSampleSum, ServiceSampleSumBuilder, reads_symbols,
+    CacheKey, CacheableQueryResult, ResultCacheHandleForQuery, SummedSamplesOfService, SummedSamplesOfServiceBuilder,
+    query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -71,7 +72,7 @@ impl BlockOutline {
     }
 }
 
-impl CacheValue for BlockOutline {
+impl CacheableQueryResult for BlockOutline {
     fn own_bytes(&self) -> usize {
         const TEXT_BYTES: usize = 48;
         let ids = self.native.iter().flat_map(|service| &service.build_ids).map(|id| id.len());
@@ -80,11 +81,11 @@ impl CacheValue for BlockOutline {
     }
 }
 
-struct CachedAnswer(PartialAnswer);
+struct CachedAnswer(PartialResultWithStats);
 
 impl CachedAnswer {
-    fn new(mut answer: PartialAnswer) -> Self {
-        // Copy the call trees, so that the cached answer does not keep a reference to the query's `TopKRequest`. That request can refer to
+    fn new(mut answer: PartialResultWithStats) -> Self {
+        // Copy the call trees, so that the cached answer does not keep a reference to the query's `HeaviestNodesRequest`. That request can refer to
         // all call paths in the querier's cache, which could then not be freed.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
@@ -94,7 +95,7 @@ impl CachedAnswer {
     }
 }
 
-impl CacheValue for CachedAnswer {
+impl CacheableQueryResult for CachedAnswer {
     fn own_bytes(&self) -> usize {
         match &self.0.result {
             PartialResult::TreeSet(trees) => trees.memory_bytes_without_tries(),
@@ -111,7 +112,7 @@ impl CacheValue for CachedAnswer {
 /// A cache entry which records that the merged call tree of some blocks is too large to cache. Later queries then do not merge it again.
 struct OversizedTreeMarker;
 
-impl CacheValue for OversizedTreeMarker {
+impl CacheableQueryResult for OversizedTreeMarker {
     fn own_bytes(&self) -> usize {
         0
     }
@@ -139,7 +140,7 @@ impl Subquery {
     async fn new(
         outlines: &[Arc<BlockOutline>],
         query: &PartialQuery,
-        names: &QuerySymbolTables,
+        names: &SymbolTablesSeenByQuery,
     ) -> Result<Option<Self>, StatusError> {
         let Some(range) = find_range(outlines, query) else { return Ok(None) };
         let is_lasting = outlines[0].is_lasting;
@@ -154,7 +155,7 @@ impl Subquery {
         };
         let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
         let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
-        let names_version = names.tables_cache_key(&list_build_ids(outlines, query)).await?;
+        let names_version = names.cache_key_for_build_ids(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let PartialQuery::FunctionSeries(series) = query { find_only_point(series) } else { None };
         Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
@@ -168,7 +169,7 @@ impl Subquery {
 
 /// Returns the part of the query's range in which the blocks have profiles.
 fn find_range(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Option<TimeRange> {
-    let (from, to) = query.row_time_range();
+    let (from, to) = query.time_range_of_profiles_to_read();
     let first = outlines.iter().map(|outline| outline.first).min()?;
     let last = outlines.iter().map(|outline| outline.last).max()?;
     TimeRange::new(first.max(from.to_ms()), last.min(to.to_ms())).ok()
@@ -180,12 +181,13 @@ fn find_only_point(series: &FunctionSeriesQuery) -> Option<TimestampMs> {
 
 /// Lists the build ids of the binaries whose symbols can change the answer. Services that the query does not select are ignored.
 fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<Arc<str>> {
-    if !reads_symbols(query) {
+    if !query_needs_symbols(query) {
         return Vec::new();
     }
     let selector = &query.selection().selector;
     let native = outlines.iter().flat_map(|outline| &outline.native);
-    let selected = native.filter(|service| selector.may_match_label(label_name::SERVICE_NAME, &service.name));
+    let selected =
+        native.filter(|service| selector.may_match_series_with_label(label_name::SERVICE_NAME, &service.name));
     let mut ids = Vec::from_iter(selected.flat_map(|service| &service.build_ids));
     ids.sort_unstable();
     ids.dedup();
@@ -198,7 +200,7 @@ fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
     match &mut query {
         PartialQuery::TreeSet { selection, demand, .. } => {
             selection.range = range;
-            *demand = TopKRequest::default();
+            *demand = HeaviestNodesRequest::default();
         }
         PartialQuery::Tree { selection, .. } | PartialQuery::FunctionSums { selection, .. } => selection.range = range,
         PartialQuery::Coverage(query) => query.selection.range = range,
@@ -228,7 +230,7 @@ fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
 }
 
 /// Caches the basic metadata of a block that a query has opened. Later queries need it to look up cached answers without opening the block.
-pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
+pub(crate) fn cache_block_outline(cache: &ResultCacheHandleForQuery, block: &BlockMeta) {
     let key = CacheKey::from_inputs(&block.ulid);
     if cache.get::<BlockOutline>(key).is_none() {
         cache.insert(key, &Arc::new(BlockOutline::new(block)));
@@ -238,12 +240,12 @@ pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
 /// Splits off the cacheable parts of a query: one for the fully compacted blocks, and one for the newer blocks. They are separate, so that
 /// a new block does not invalidate the answer for the compacted days. `blocks` must be in ascending order.
 pub(crate) async fn choose_subqueries(
-    cache: &QueryCache,
-    names: &QuerySymbolTables,
+    cache: &ResultCacheHandleForQuery,
+    names: &SymbolTablesSeenByQuery,
     blocks: &[Ulid],
     query: &PartialQuery,
 ) -> Result<Vec<Subquery>, StatusError> {
-    let (from, to) = query.row_time_range();
+    let (from, to) = query.time_range_of_profiles_to_read();
     let from = from.to_ms();
     let to = to.to_ms();
     let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(CacheKey::from_inputs(block)));
@@ -295,7 +297,11 @@ impl AnswerCache {
         }
     }
 
-    pub(crate) fn get(cache: &QueryCache, subquery: &Subquery, query: &PartialQuery) -> Option<PartialAnswer> {
+    pub(crate) fn get(
+        cache: &ResultCacheHandleForQuery,
+        subquery: &Subquery,
+        query: &PartialQuery,
+    ) -> Option<PartialResultWithStats> {
         let kept = cache.get::<CachedAnswer>(subquery.key)?;
         let mut result = match (&kept.0.result, query) {
             (PartialResult::TreeSet(trees), PartialQuery::TreeSet { demand, .. }) => {
@@ -309,14 +315,15 @@ impl AnswerCache {
             series.functions.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
             series.totals.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
         }
-        Some(PartialAnswer { result, stats: kept.0.stats.clone() })
+        Some(PartialResultWithStats { result, stats: kept.0.stats.clone() })
     }
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSampleSumBuilder> {
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<SummedSamplesOfServiceBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
-        ServiceSampleSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
+        SummedSamplesOfServiceBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
+            .filter(|_| is_worth)
     }
 
     /// Returns a service's samples summed by stack, from the cache if possible. Otherwise it runs `build`, which returns the sum and
@@ -325,12 +332,12 @@ impl AnswerCache {
     /// A web page sends several queries at once. Only one of them builds the sum, and the others wait for it.
     pub(crate) async fn get_or_build_sum(
         &self,
-        cache: &QueryCache,
+        cache: &ResultCacheHandleForQuery,
         subquery: &Subquery,
-        builder: &ServiceSampleSumBuilder,
-        build: impl Future<Output = Result<(ServiceSampleSum, bool), StatusError>>,
-    ) -> Result<Arc<ServiceSampleSum>, StatusError> {
-        let key = make_key(subquery.sources, builder.query());
+        builder: &SummedSamplesOfServiceBuilder,
+        build: impl Future<Output = Result<(SummedSamplesOfService, bool), StatusError>>,
+    ) -> Result<Arc<SummedSamplesOfService>, StatusError> {
+        let key = make_key(subquery.sources, builder.query_for_samples_to_sum());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
             return Ok(sum);
@@ -338,16 +345,16 @@ impl AnswerCache {
         let (sum, is_whole) = build.await?;
         let sum = Arc::new(sum);
         if is_whole && sum.memory_bytes() <= self.sum_bytes_max {
-            cache.allow_evicting_own_entries().insert(key, &sum);
+            cache.insert_final_result(key, &sum);
         }
         Ok(sum)
     }
 
     /// If the cache has a sum of a service's samples that can answer `subquery`, marks that sum as recently used. This keeps it from being
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
-    pub(crate) fn touch_sum(&self, cache: &QueryCache, subquery: &Subquery, query: &PartialQuery) {
+    pub(crate) fn touch_sum(&self, cache: &ResultCacheHandleForQuery, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<ServiceSampleSum>(make_key(subquery.sources, builder.query()));
+            cache.get::<SummedSamplesOfService>(make_key(subquery.sources, builder.query_for_samples_to_sum()));
         }
     }
 
@@ -363,10 +370,10 @@ impl AnswerCache {
     /// Caches an answer if it is complete and small enough. Returns the answer, with its trees compacted.
     pub(crate) async fn insert(
         &self,
-        cache: &QueryCache,
+        cache: &ResultCacheHandleForQuery,
         subquery: &Subquery,
-        mut answer: PartialAnswer,
-    ) -> Result<PartialAnswer, StatusError> {
+        mut answer: PartialResultWithStats,
+    ) -> Result<PartialResultWithStats, StatusError> {
         if !answer.stats.excluded.is_empty() || cache.get::<OversizedTreeMarker>(subquery.key).is_some() {
             return Ok(answer);
         }
@@ -375,14 +382,16 @@ impl AnswerCache {
             PartialResult::TreeSet(mut trees) => {
                 let compact = move || {
                     (
-                        trees.try_merge_into_single_tree(bytes_max) && trees.memory_bytes_without_merge() <= bytes_max,
+                        trees.try_merge_into_single_tree(bytes_max)
+                            && trees.memory_bytes_without_merge_overhead() <= bytes_max,
                         trees,
                     )
                 };
                 let done = flamelake_runtime::spawn_blocking(compact).await;
-                let (fits, trees) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
+                let (fits, trees) =
+                    done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?;
                 if !fits {
-                    cache.allow_evicting_own_entries().insert(subquery.key, &Arc::new(OversizedTreeMarker));
+                    cache.insert_final_result(subquery.key, &Arc::new(OversizedTreeMarker));
                 }
                 answer.result = PartialResult::TreeSet(trees);
                 fits
@@ -390,7 +399,7 @@ impl AnswerCache {
             ref other => other.memory_bytes() <= bytes_max,
         };
         if fits {
-            cache.allow_evicting_own_entries().insert(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
+            cache.insert_final_result(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
         }
         Ok(answer)
     }

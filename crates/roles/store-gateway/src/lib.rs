@@ -22,6 +22,6 @@ mod rpc;
 
 pub use config::StoreGatewayConfig;
 pub use error::StoreGatewayError;
-pub use read_budget::BLOCK_READ_BYTES;
+pub use read_budget::MEMORY_PER_BLOCK_READ_BYTES;
 pub use rpc::{RemoteStoreGateway, StoreGatewayRpc, store_gateway_service};
 pub use service::{StoreGateway, StoreGatewayDeps};

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
-use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_debuginfo::{SymbolTablesSeenByQuery, SymbolisedProfileSource};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlockReadPlan, PartitionSubset, QueryCache, ServiceSampleSumBuilder, SourceError, execute, execute_cached,
-    list_partitions_with_cached_sums,
+    BlockReadPlan, BlockViewOfSelectedPartitions, ProfileSourceError, ResultCacheHandleForQuery,
+    SummedSamplesOfServiceBuilder, execute, execute_cached, list_partitions_with_cached_sample_sums,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
@@ -41,13 +41,13 @@ enum BlockAnswer {
 pub(crate) async fn query(
     shared: &Arc<GatewayState>,
     request: StoreGatewayQuery,
-) -> Result<PartialAnswer, StatusError> {
-    let blocks = parse(shared, &request).map_err(|error| StatusError::from_coded(&error))?;
+) -> Result<PartialResultWithStats, StatusError> {
+    let blocks = parse(shared, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
     let StoreGatewayQuery { tenant, query, exclude_missing, .. } = request;
     let read = BlockRead {
         shared: Arc::clone(shared),
         results: shared.results.begin_query(&tenant, shared.clock.monotonic()),
-        names: Arc::new(QuerySymbolTables::new(&tenant, shared.symboliser.as_ref())),
+        names: Arc::new(SymbolTablesSeenByQuery::new(&tenant, shared.symboliser.as_ref())),
         tenant,
         query: Arc::new(query),
         exclude_missing,
@@ -63,8 +63,8 @@ pub(crate) async fn query(
         .await
         .map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
     shared.metrics.samples.inc_by(answer.stats.samples);
-    shared.metrics.sums_computed.inc_by(read.results.partition_sum_misses());
-    shared.metrics.sums_reused.inc_by(read.results.partition_sum_hits());
+    shared.metrics.sums_computed.inc_by(read.results.partition_sum_cache_miss_count());
+    shared.metrics.sums_reused.inc_by(read.results.partition_sum_cache_hit_count());
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     Ok(answer)
 }
@@ -73,14 +73,14 @@ pub(crate) async fn query(
 #[derive(Clone)]
 struct BlockRead {
     shared: Arc<GatewayState>,
-    results: QueryCache,
-    names: Arc<QuerySymbolTables>,
+    results: ResultCacheHandleForQuery,
+    names: Arc<SymbolTablesSeenByQuery>,
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
     /// If set, the samples of all blocks are added to this builder, which sums them by stack for later queries of the same service. A block
     /// then returns a separate answer only for the rows that could not be added.
-    sum: Option<Arc<ServiceSampleSumBuilder>>,
+    sum: Option<Arc<SummedSamplesOfServiceBuilder>>,
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
@@ -99,15 +99,11 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
 
 /// Returns the cached answer for the blocks of `subquery`, or else computes and caches it.
 async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<PartialAnswers, StatusError> {
-    let touch_sum = || read.shared.answers.touch_sum(&read.results, subquery, &read.query);
-    touch_sum();
+    read.shared.answers.touch_sum(&read.results, subquery, &read.query);
     let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
         Some(answer) => answer,
         None => {
             let answer = Box::pin(read_subquery(read, subquery)).await?.finish().await?;
-            // Caching the answer can evict other entries. Mark the cached sum of the service's samples as recently used first, so that
-            // cheaper results are evicted before it.
-            touch_sum();
             read.shared.answers.insert(&read.results, subquery, answer).await?
         }
     };
@@ -127,7 +123,7 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
-        let (sum, is_whole) = builder.finish();
+        let (sum, is_whole) = builder.finish_and_report_if_complete();
         Ok((sum, is_whole && total.is_complete()))
     };
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
@@ -135,7 +131,7 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let mut parts = PartialAnswers::default();
     match shared.cores.run_with_permit(tenant.clone(), sum.run_query(query, &read.results)).await {
         Ok(answer) => parts.push(answer).await,
-        Err(SourceError::Status(status)) => return Err(status),
+        Err(ProfileSourceError::Status(status)) => return Err(status),
         Err(error) => return Err(StatusError::internal(error.to_string())),
     }
     total.add(parts).await
@@ -153,18 +149,19 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
             && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = QueryMemoryAccount::current().scope(read.clone().execute_all(block));
+            let read = QueryMemoryAccount::current().charge_future_to_account(read.clone().execute_all(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
         let Some(done) = tasks.join_next().await else { return Ok(total) };
         // Keep the reservation until the partial answer is merged, because it uses memory until then.
-        let (done, _reservation) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
+        let (done, _reservation) =
+            done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?;
         match done? {
             BlockAnswer::Answer(parts) => total = total.add(parts).await?,
             BlockAnswer::Excluded(note) => total.exclude(note),
         }
-        sum_charge.set(read.sum.as_ref().map_or(0, |sum| sum.memory_bytes())).await;
+        sum_charge.resize_to_bytes(read.sum.as_ref().map_or(0, |sum| sum.memory_bytes())).await;
     }
 }
 
@@ -243,17 +240,17 @@ impl BlockRead {
 
     /// Decides what a failed block read means. Returns the note with which the block is excluded from the answer, or the error that fails
     /// the query.
-    async fn exclude(&self, block: Ulid, error: SourceError) -> Result<String, StatusError> {
+    async fn exclude(&self, block: Ulid, error: ProfileSourceError) -> Result<String, StatusError> {
         let Self { shared, tenant, exclude_missing, .. } = self;
         match error {
-            SourceError::Status(status) => Err(status),
+            ProfileSourceError::Status(status) => Err(status),
             // The compactor may have replaced the block since the query was planned. This error makes the querier plan again.
-            SourceError::Damaged { name, reason, missing: true } if !exclude_missing => {
+            ProfileSourceError::Damaged { name, reason, missing: true } if !exclude_missing => {
                 shared.metrics.blocks_missing.inc();
                 shared.cache.evict(tenant, block).await;
-                Err(StatusError::from_coded(&StoreGatewayError::Missing { block: name, reason }))
+                Err(StatusError::from_error_with_code(&StoreGatewayError::Missing { block: name, reason }))
             }
-            SourceError::Damaged { name, reason, missing: _ } => {
+            ProfileSourceError::Damaged { name, reason, missing: _ } => {
                 shared.metrics.blocks_excluded.inc();
                 shared.cache.evict(tenant, block).await;
                 // Log the warning once per block, not for every query that reads the block.
@@ -271,21 +268,21 @@ async fn execute_block(
     read: &BlockRead,
     block: Ulid,
     select: impl FnOnce(&BlockMeta) -> Range<usize>,
-) -> Result<(PartialAnswers, Option<usize>), SourceError> {
+) -> Result<(PartialAnswers, Option<usize>), ProfileSourceError> {
     let BlockRead { shared, tenant, query, sum, .. } = read;
-    let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
+    let reader = shared.cache.get(tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
     cache_block_outline(&read.results, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
-    let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.query()));
+    let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.query_for_samples_to_sum()));
     let mut unread = list_selected_services(&reader.meta().partitions[selected.clone()], &query);
     let mut parts = PartialAnswers::default();
     let planning = async {
         if sum.is_none() {
             parts = answer_from_sums(read, &reader, &query, &mut unread).await?;
         }
-        let some = PartitionSubset::new(&reader, &unread);
-        BlockReadPlan::new(&reader, &SymbolisedSource::new(&some, &read.names, &read.results), &query).await
+        let some = BlockViewOfSelectedPartitions::new(&reader, &unread);
+        BlockReadPlan::new(&reader, &SymbolisedProfileSource::new(&some, &read.names, &read.results), &query).await
     };
     let plan = shared.cores.run_with_permit(tenant.clone(), Box::pin(planning)).await?;
     let mut rest = None;
@@ -307,7 +304,7 @@ fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) ->
     let selector = &query.selection().selector;
     let selected = partitions
         .iter()
-        .filter(|partition| selector.may_match_label(label_name::SERVICE_NAME, &partition.service_name));
+        .filter(|partition| selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name));
     selected.map(|partition| partition.part).collect()
 }
 
@@ -318,18 +315,22 @@ async fn answer_from_sums(
     reader: &BlockReader,
     query: &PartialQuery,
     unread: &mut Vec<u16>,
-) -> Result<PartialAnswers, SourceError> {
+) -> Result<PartialAnswers, ProfileSourceError> {
     let BlockRead { names, results, .. } = read;
     let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.are_series_cached(*part)));
-    let candidates = PartitionSubset::new(reader, &summed);
-    let found =
-        list_partitions_with_cached_sums(&SymbolisedSource::new(&candidates, names, results), query, results).await?;
+    let candidates = BlockViewOfSelectedPartitions::new(reader, &summed);
+    let found = list_partitions_with_cached_sample_sums(
+        &SymbolisedProfileSource::new(&candidates, names, results),
+        query,
+        results,
+    )
+    .await?;
     summed.retain(|part| found.binary_search(&u32::from(*part)).is_ok());
     unread.retain(|part| summed.binary_search(part).is_err());
     let mut parts = PartialAnswers::default();
     if !summed.is_empty() {
-        let some = PartitionSubset::new(reader, &summed);
-        parts.push(execute_cached(&SymbolisedSource::new(&some, names, results), query, results).await?).await;
+        let some = BlockViewOfSelectedPartitions::new(reader, &summed);
+        parts.push(execute_cached(&SymbolisedProfileSource::new(&some, names, results), query, results).await?).await;
     }
     Ok(parts)
 }
@@ -369,12 +370,13 @@ async fn execute_plan(
     reader: &Arc<BlockReader>,
     query: &Arc<PartialQuery>,
     plan: BlockReadPlan,
-) -> Result<PartialAnswers, SourceError> {
+) -> Result<PartialAnswers, ProfileSourceError> {
     let BlockRead { shared, tenant, .. } = read;
     let plan = Arc::new(plan);
     let mut answers = PartialAnswers::default();
     for run in plan.split_into_prefetch_batches(reader)? {
-        let _ahead = shared.cores.run_with_permit(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
+        let _ahead =
+            shared.cores.run_with_permit(tenant.clone(), plan.prefetch_tables_and_samples(reader, query, run)).await?;
         let shares = split_by_work(
             run,
             |part| plan.estimate_partition_cost(reader, part),
@@ -389,13 +391,15 @@ async fn execute_plan(
         });
         // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
-        let mut others: JoinSet<_> =
-            shares.map(|share| QueryMemoryAccount::current().scope(share).in_current_span()).collect();
+        let mut others: JoinSet<_> = shares
+            .map(|share| QueryMemoryAccount::current().charge_future_to_account(share).in_current_span())
+            .collect();
         if let Some(first) = first {
             answers.append(first.await?);
         }
         while let Some(done) = others.join_next().await {
-            answers.append(done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))??);
+            answers
+                .append(done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))??);
         }
     }
     Ok(answers)
@@ -409,22 +413,22 @@ async fn execute_partitions(
     plan: Arc<BlockReadPlan>,
     parts: Vec<u16>,
     ahead_bytes_max: u64,
-) -> Result<PartialAnswers, SourceError> {
+) -> Result<PartialAnswers, ProfileSourceError> {
     let BlockRead { shared, tenant, .. } = &read;
     let answers = async {
         let samples = plan.locate_samples(&reader, &query, &parts).await?;
         let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {
-            let step = samples.leading_partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
-            let _ahead = samples.fetch(&reader, step).boxed().await?;
-            let some = PartitionSubset::new(&reader, step);
-            let source = SymbolisedSource::new(&some, &read.names, &read.results);
+            let step = samples.first_partitions_within_byte_limit(&reader, rest, ahead_bytes_max).boxed().await?;
+            let _ahead = samples.fetch_uncached_samples(&reader, step).boxed().await?;
+            let some = BlockViewOfSelectedPartitions::new(&reader, step);
+            let source = SymbolisedProfileSource::new(&some, &read.names, &read.results);
             match &read.sum {
                 None => answers.push(execute_cached(&source, &query, &read.results).await?).await,
                 Some(sum) => {
-                    for full in sum.add(&source, &query).await? {
-                        answers.push(full.run_query(&read.query, &QueryCache::default()).await?).await;
+                    for full in sum.add_samples_and_return_full_sums(&source, &query).await? {
+                        answers.push(full.run_query(&read.query, &ResultCacheHandleForQuery::default()).await?).await;
                     }
                 }
             }

@@ -10,7 +10,7 @@ use flamelake_runtime::memory::MemoryPressure;
 use parking_lot::Mutex;
 
 /// The memory that is reserved for reading one block: enough for the symbols of a large service and its partial answer.
-pub const BLOCK_READ_BYTES: u64 = 32 << 20;
+pub const MEMORY_PER_BLOCK_READ_BYTES: u64 = 32 << 20;
 
 /// How long a measurement of the process's memory is reused. Measuring takes a tenth of the time of a small query.
 const MEASURE_EVERY: Duration = Duration::from_millis(10);
@@ -64,7 +64,8 @@ impl ReadBudget {
         let now = self.clock.monotonic();
         let mut measured = self.measured.lock();
         if now >= measured.valid_until {
-            let fitting = self.memory.headroom_bytes().map_or(usize::MAX, |room| (room / BLOCK_READ_BYTES) as usize);
+            let fitting =
+                self.memory.headroom_bytes().map_or(usize::MAX, |room| (room / MEMORY_PER_BLOCK_READ_BYTES) as usize);
             *measured = Measurement { fitting, valid_until: now + MEASURE_EVERY };
         }
         measured.fitting
@@ -81,7 +82,9 @@ mod tests {
 
     #[test]
     fn queries_share_the_free_memory() {
-        let memory = MemoryPressure::with_probe(3 * BLOCK_READ_BYTES, || Some(BLOCK_READ_BYTES));
+        let memory = MemoryPressure::with_limit_and_usage_probe(3 * MEMORY_PER_BLOCK_READ_BYTES, || {
+            Some(MEMORY_PER_BLOCK_READ_BYTES)
+        });
         let budget = ReadBudget::new(memory, FakeClock::default().to_shared_clock());
         let first_query = [budget.reserve(), budget.try_reserve().unwrap()];
         let _second_query = budget.reserve();
@@ -95,7 +98,9 @@ mod tests {
         let clock = FakeClock::default();
         let used = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&used);
-        let memory = MemoryPressure::with_probe(BLOCK_READ_BYTES, move || Some(seen.load(Ordering::Relaxed)));
+        let memory = MemoryPressure::with_limit_and_usage_probe(MEMORY_PER_BLOCK_READ_BYTES, move || {
+            Some(seen.load(Ordering::Relaxed))
+        });
         let budget = ReadBudget::new(memory, clock.to_shared_clock());
         assert!(budget.try_reserve().is_some());
         used.store(1, Ordering::Relaxed);

@@ -11,9 +11,9 @@ use flamelake_api::flamelake::storegateway::v1::store_gateway_service_server::{
     StoreGatewayService, StoreGatewayServiceServer,
 };
 use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
-use flamelake_api::{AnswerAssembler, answer_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::StatusError;
-use flamelake_model::query::PartialAnswer;
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, PeerChannels};
@@ -45,11 +45,12 @@ impl StoreGatewayService for StoreGatewayRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (request, timeout) = peer::accept_peer_request(request)?;
+        let (request, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         let chunks =
-            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || encode_answer_as_chunks(answer))
+                .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 }
@@ -74,19 +75,19 @@ impl RemoteStoreGateway {
 
 #[async_trait]
 impl StoreGatewayApi for RemoteStoreGateway {
-    async fn query(&self, mut request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, mut request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         let config = self.peers.config();
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.limit_complete_tree_bytes(|_| bytes_max / 8 * 7);
+        request.query.lower_size_limit_for_complete_trees(|_| bytes_max / 8 * 7);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
-        let mut assembler = AnswerAssembler::new(&request.query, bytes_max);
+        let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);
         let mut charge = MemoryReservation::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
-            assembler.push(piece)?;
-            charge.set(assembler.decoded_bytes_estimate()).await;
+            assembler.add_chunk(piece)?;
+            charge.resize_to_bytes(assembler.decoded_bytes_estimate()).await;
         }
         large_answers::run_inline_if_small(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
     }

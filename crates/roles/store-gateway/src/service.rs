@@ -6,10 +6,10 @@ use async_trait::async_trait;
 use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_debuginfo::Symboliser;
-use flamelake_model::query::PartialAnswer;
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::ResultCache;
+use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::fair::FairSemaphore;
@@ -76,7 +76,7 @@ impl StoreGateway {
             shared: Arc::new(GatewayState {
                 config,
                 cache,
-                results: ResultCache::new(result_bytes),
+                results: SharedQueryResultCache::new(result_bytes),
                 answers,
                 turns,
                 cores,
@@ -99,14 +99,14 @@ impl StoreGateway {
     /// Preloads the indexes of blocks that are likely to be queried, in the given order, until two thirds of the cache of blocks are full. Returns the
     /// number loaded. Call it after startup, and after blocks have moved between store-gateways.
     #[boxed]
-    pub async fn warm_up(&self, blocks: Vec<(TenantId, Ulid)>) -> usize {
+    pub async fn preload_block_indexes(&self, blocks: Vec<(TenantId, Ulid)>) -> usize {
         warm_up::warm_up(&self.shared, blocks).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for StoreGateway {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         let started = self.shared.clock.monotonic();
         let answer = query::query(&self.shared, request).await;
         let took = self.shared.clock.monotonic().saturating_sub(started);

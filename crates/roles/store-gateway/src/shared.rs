@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use flamelake_block::meta::Ulid;
 use flamelake_debuginfo::Symboliser;
 use flamelake_model::TenantId;
-use flamelake_query_engine::ResultCache;
+use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::fair::FairSemaphore;
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ const LOGGED_DAMAGE_MAX: usize = 10_000;
 pub(crate) struct GatewayState {
     pub(crate) config: StoreGatewayConfig,
     pub(crate) cache: BlockCache,
-    pub(crate) results: ResultCache,
+    pub(crate) results: SharedQueryResultCache,
     pub(crate) answers: AnswerCache,
     /// Limits the number of concurrent block reads. Waiting tenants take turns.
     pub(crate) turns: FairSemaphore<TenantId>,

@@ -1,7 +1,7 @@
 //! Merges the partial answers of one query, and counts the growing result against the query's memory budget.
 
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_query_engine::PartialAnswerMerger;
 use flamelake_runtime::query_memory::MemoryReservation;
 
@@ -10,12 +10,12 @@ use crate::error::StoreGatewayError;
 /// Partial answers that are waiting to be merged, with their reservations in the query's memory budget.
 #[derive(Debug, Default)]
 pub(crate) struct PartialAnswers {
-    answers: Vec<PartialAnswer>,
+    answers: Vec<PartialResultWithStats>,
     charges: Vec<MemoryReservation>,
 }
 
 impl PartialAnswers {
-    pub(crate) async fn push(&mut self, answer: PartialAnswer) {
+    pub(crate) async fn push(&mut self, answer: PartialResultWithStats) {
         self.charges.push(MemoryReservation::reserve(answer.result.memory_bytes()).await);
         self.answers.push(answer);
     }
@@ -45,7 +45,7 @@ impl MergedAnswer {
 
     /// Records a block that is excluded from the answer.
     pub(crate) fn exclude(&mut self, note: String) {
-        self.merger.record_excluded_data(note);
+        self.merger.record_unreadable_data(note);
         self.is_complete = false;
     }
 
@@ -57,7 +57,9 @@ impl MergedAnswer {
     /// Merges more partial answers into the total. Large trees and profiles take milliseconds, so they are merged on a blocking thread to
     /// keep the async runtime responsive.
     pub(crate) async fn add(mut self, parts: PartialAnswers) -> Result<Self, StatusError> {
-        self.charge.set(self.merger.memory_bytes() + self.merger.estimate_bytes_to_add(&parts.answers)).await;
+        self.charge
+            .resize_to_bytes(self.merger.memory_bytes() + self.merger.estimate_bytes_to_add(&parts.answers))
+            .await;
         let is_quick = self.merger.is_cheap_to_add(&parts.answers);
         // Move the memory reservations into the closure, because it keeps running and using the memory even if the query is cancelled.
         let add = move || {
@@ -65,14 +67,14 @@ impl MergedAnswer {
             answers.into_iter().try_for_each(|part| self.merger.add(part)).map(|()| self)
         };
         let mut total = if is_quick { add()? } else { run_blocking(add).await? };
-        total.charge.set(total.merger.memory_bytes()).await;
+        total.charge.resize_to_bytes(total.merger.memory_bytes()).await;
         Ok(total)
     }
 
     /// Returns the merged answer. Encoding it as a profile or for another process needs 50% more memory, so this function reserves that
     /// memory first.
-    pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
-        self.charge.set(self.merger.memory_bytes() / 2 * 3).await;
+    pub(crate) async fn finish(mut self) -> Result<PartialResultWithStats, StatusError> {
+        self.charge.resize_to_bytes(self.merger.memory_bytes() / 2 * 3).await;
         self.merger.finish()
     }
 }
@@ -81,5 +83,5 @@ async fn run_blocking(
     work: impl FnOnce() -> Result<MergedAnswer, StatusError> + Send + 'static,
 ) -> Result<MergedAnswer, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
-    done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?
+    done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?
 }

@@ -52,7 +52,7 @@ pub struct BackupRequest<'a> {
 /// The result of a backup run: which tenants failed, and which were found to be erased. Tenants that were copied successfully are not
 /// listed.
 #[derive(Debug, Default)]
-pub struct BackupOutcomes {
+pub struct BackupFailuresAndErasures {
     /// The tenants that could not be copied, or whose old snapshots could not be removed.
     pub failed: BTreeSet<TenantId>,
     /// The tenants that were erased in the storage, so that no further run is needed for them.
@@ -82,7 +82,7 @@ struct Run<'a> {
 impl<'a> BackupRequest<'a> {
     /// Takes a snapshot of everything that can be read. If this returns an error, the snapshot may not have been created. It is safe to
     /// interrupt a run at any time and to repeat it.
-    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupOutcomes>> {
+    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupFailuresAndErasures>> {
         Box::pin(async move {
             self.check_source().await?;
             // The destination does not have the marker object of a backup yet. Before marking it, make sure that it holds no data of a
@@ -99,7 +99,7 @@ impl<'a> BackupRequest<'a> {
         })
     }
 
-    async fn take_snapshot(&self, lease: &Lease<'_>) -> anyhow::Result<BackupOutcomes> {
+    async fn take_snapshot(&self, lease: &Lease<'_>) -> anyhow::Result<BackupFailuresAndErasures> {
         if self.backup.kind().await? == PlaceKind::Mirror {
             self.adopt_mirror().await?;
         }
@@ -145,7 +145,7 @@ impl<'a> BackupRequest<'a> {
     }
 }
 
-impl BackupOutcomes {
+impl BackupFailuresAndErasures {
     fn add_failure(&mut self, owner: &str) {
         match TenantId::parse(owner) {
             Ok(tenant) => _ = self.failed.insert(tenant),
@@ -273,7 +273,7 @@ impl Run<'_> {
                 "{tenant}: the tenant was erased, and is removed from the backup when its older snapshots expire"
             ));
             manifest.tenants.remove(tenant.as_str());
-            manifest.erased.insert(tenant.to_string(), part.settings.life_number());
+            manifest.erased.insert(tenant.to_string(), part.settings.count_earlier_tenants_with_same_name());
         } else if is_covered {
             // The storage may have lost the tenant by accident, so keep the tenant's backup.
             report.note(format!("{tenant}: the storage no longer has this tenant, so its last backup is kept"));
@@ -287,8 +287,9 @@ impl Run<'_> {
 
     fn was_erased(&self, tenant: &TenantId, part: &Part) -> bool {
         let now = self.directory.tenant_settings(tenant);
-        let life = part.settings.life_number();
-        now.life_number() > life || (now.life_number() == life && now.is_erased())
+        let life = part.settings.count_earlier_tenants_with_same_name();
+        now.count_earlier_tenants_with_same_name() > life
+            || (now.count_earlier_tenants_with_same_name() == life && now.is_erased())
     }
 
     /// Returns for how many milliseconds the backup keeps old copies of `owner`. `owner` is a tenant's name, or `@directory` for the list
@@ -307,8 +308,8 @@ impl Run<'_> {
         manifest.failures.insert(owner.to_owned(), format!("{error:#}"));
     }
 
-    fn list_outcomes(&self, manifest: &Manifest) -> BackupOutcomes {
-        let mut outcomes = BackupOutcomes::default();
+    fn list_outcomes(&self, manifest: &Manifest) -> BackupFailuresAndErasures {
+        let mut outcomes = BackupFailuresAndErasures::default();
         manifest.failures.keys().for_each(|owner| outcomes.add_failure(owner));
         let known = self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned());
         let has_left = |tenant: &TenantId| {

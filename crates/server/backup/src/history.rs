@@ -119,9 +119,16 @@ impl<'a> History<'a> {
     /// explains how to select each one with `--at`.
     pub(crate) fn describe_lives(&self, tenant: &str) -> Option<String> {
         let versions = self.list_versions(tenant);
-        let lives = versions.chunk_by(|a, b| a.part.settings.life_number() == b.part.settings.life_number());
+        let lives = versions.chunk_by(|a, b| {
+            a.part.settings.count_earlier_tenants_with_same_name()
+                == b.part.settings.count_earlier_tenants_with_same_name()
+        });
         let describe = |version: &PartVersion<'_>| {
-            format!("life {} with --at {}", version.part.settings.life_number(), format_timestamp(version.date().at_ms))
+            format!(
+                "life {} with --at {}",
+                version.part.settings.count_earlier_tenants_with_same_name(),
+                format_timestamp(version.date().at_ms)
+            )
         };
         let lives = Vec::from_iter(lives.filter_map(<[_]>::last).map(describe));
         (lives.len() > 1).then(|| format!("this tenant name was used more than once. Select {}", lives.join(", or ")))

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flamelake_admin::TenantDirectoryCopy;
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
-use flamelake_object_storage::{Bucket, ObjectEntry};
+use flamelake_object_storage::{Bucket, StoredObjectMetadata};
 use serde::{Deserialize, Serialize};
 
 use crate::ProgressReporter;
@@ -131,7 +131,7 @@ impl Index {
 }
 
 impl IndexEntry {
-    pub(crate) fn from_listing(ObjectEntry { key, bytes, last_modified_ms }: ObjectEntry) -> Self {
+    pub(crate) fn from_listing(StoredObjectMetadata { key, bytes, last_modified_ms }: StoredObjectMetadata) -> Self {
         Self { key, bytes, sha256: String::new(), modified_ms: last_modified_ms }
     }
 

@@ -4,9 +4,9 @@
 use anyhow::{bail, ensure};
 use flamelake_admin::TenantDirectoryCopy;
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::{self, EMPTIED_FILE_PREFIX, REMOVED_FILE_PREFIX};
+use flamelake_catalog::delete_objects::{self, EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX};
 use flamelake_model::TenantId;
-use flamelake_object_storage::ObjectEntry;
+use flamelake_object_storage::StoredObjectMetadata;
 
 use crate::index::{Index, IndexEntry, OwnedObjects};
 use crate::place::PlaceKind;
@@ -54,19 +54,21 @@ impl DataLocation {
         &self,
         tenant: &TenantId,
         report: ProgressReporter<'_>,
-    ) -> anyhow::Result<(CatalogState, Vec<ObjectEntry>)> {
+    ) -> anyhow::Result<(CatalogState, Vec<StoredObjectMetadata>)> {
         // The catalog and the progress of delete requests must be from the same moment. Otherwise a delete request could appear to be
         // finished while the catalog still lists the blocks with its rows. So list the objects of the delete requests before and after
         // reading the catalog, and retry if they have progressed.
-        let count_steps = |deletes: &[ObjectEntry]| {
+        let count_steps = |deletes: &[StoredObjectMetadata]| {
             let names = deletes.iter().filter_map(|entry| entry.key.rsplit('/').next());
             names
-                .filter(|name| !name.starts_with(REMOVED_FILE_PREFIX) && !name.starts_with(EMPTIED_FILE_PREFIX))
+                .filter(|name| {
+                    !name.starts_with(REMOVED_BLOCK_RECORD_PREFIX) && !name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX)
+                })
                 .count()
         };
         for _ in 0..ATTEMPTS_MAX {
             let before = self.list_deletes(tenant).await?;
-            let (state, kept) = self.catalog.read_repaired(tenant).await?;
+            let (state, kept) = self.catalog.read_state_with_in_memory_repair(tenant).await?;
             let deletes = self.list_deletes(tenant).await?;
             if count_steps(&before) == count_steps(&deletes) {
                 for (block, reason) in kept {
@@ -78,12 +80,12 @@ impl DataLocation {
         bail!("cannot read a consistent state of the tenant, because its delete requests keep changing: try again")
     }
 
-    pub(crate) async fn list_deletes(&self, tenant: &TenantId) -> anyhow::Result<Vec<ObjectEntry>> {
+    pub(crate) async fn list_deletes(&self, tenant: &TenantId) -> anyhow::Result<Vec<StoredObjectMetadata>> {
         Ok(self.bucket.list(&delete_objects::deletes_folder(tenant)).await?)
     }
 
     /// Lists the documents other than deletes: settings, rules, findings, uploaded files and symbols.
-    pub(crate) async fn list_documents(&self, tenant: &TenantId) -> anyhow::Result<Vec<ObjectEntry>> {
+    pub(crate) async fn list_documents(&self, tenant: &TenantId) -> anyhow::Result<Vec<StoredObjectMetadata>> {
         let root = format!("tenants/{tenant}/");
         let mut documents = Vec::new();
         for folder in
@@ -91,7 +93,7 @@ impl DataLocation {
         {
             documents.extend(self.bucket.list(&format!("{root}{folder}/")).await?);
             if INDEXES.contains(&folder.as_str()) {
-                documents.extend(self.bucket.head(&format!("{folder}/{tenant}")).await?);
+                documents.extend(self.bucket.get_object_metadata(&format!("{folder}/{tenant}")).await?);
             }
         }
         Ok(documents)
@@ -101,7 +103,7 @@ impl DataLocation {
     /// that led to this list, and the usage records.
     pub(crate) async fn list_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
-        entries.retain(|entry| !directory.is_key_of_later_change(&entry.key));
+        entries.retain(|entry| !directory.is_key_of_change_newer_than_copy(&entry.key));
         let objects = entries.into_iter().map(IndexEntry::from_listing).collect();
         Ok(Index { state: serde_json::to_string(directory)?, objects, ..Index::default() })
     }

@@ -105,7 +105,7 @@ impl<'a> Lease<'a> {
             return Ok(false);
         }
         // Use the modification time of our own lease as the current time, so that only the object store's clock matters.
-        let own = bucket.head(&self.key).await?.context(TAKEN_OVER)?;
+        let own = bucket.get_object_metadata(&self.key).await?.context(TAKEN_OVER)?;
         if others.iter().any(|other| own.last_modified_ms.abs_diff(other.last_modified_ms) <= activity.abandoned_ms()) {
             return Ok(true);
         }
@@ -139,7 +139,7 @@ impl<'a> Lease<'a> {
 
     /// Fails if another run has deleted this lease as expired. Call it before writing a manifest or removing objects.
     pub(crate) async fn check(&self) -> anyhow::Result<()> {
-        ensure!(self.place.bucket.head(&self.key).await?.is_some(), TAKEN_OVER);
+        ensure!(self.place.bucket.get_object_metadata(&self.key).await?.is_some(), TAKEN_OVER);
         Ok(())
     }
 }

@@ -37,8 +37,8 @@ mod lease;
 mod backup;
 mod restore;
 
-pub use backup::{BackupOutcomes, BackupRequest};
+pub use backup::{BackupFailuresAndErasures, BackupRequest};
 pub use listing::{SnapshotSummary, list_snapshots};
 pub use place::DataLocation;
 pub use progress::{ProgressCounters, ProgressEvent, ProgressReporter, format_timestamp};
-pub use restore::{RestoreCounts, RestoreRequest, UndoList};
+pub use restore::{ChangesToUndo, RestoreRequest, RestoredProfileCounts};

@@ -10,7 +10,7 @@ use flamelake_admin::TenantSettings;
 use flamelake_block::meta::{add_checksum_to_json, has_valid_checksum};
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, ObjectEntry};
+use flamelake_object_storage::{Bucket, StoredObjectMetadata};
 use serde::{Deserialize, Serialize};
 
 use crate::index::write_and_compare;
@@ -89,7 +89,7 @@ impl Manifest {
         format!("{MANIFESTS}{:020}.json", self.number)
     }
 
-    pub(crate) async fn read(bucket: &Bucket, entry: &ObjectEntry) -> anyhow::Result<Self> {
+    pub(crate) async fn read(bucket: &Bucket, entry: &StoredObjectMetadata) -> anyhow::Result<Self> {
         let key = &entry.key;
         let bytes = bucket.get(key).await?;
         ensure!(
@@ -111,7 +111,7 @@ impl Manifest {
     pub(crate) async fn create(&mut self, bucket: &Bucket) -> anyhow::Result<()> {
         self.format = FORMAT;
         ensure!(
-            bucket.head(&self.key()).await?.is_none(),
+            bucket.get_object_metadata(&self.key()).await?.is_none(),
             "cannot save the snapshot, because another backup run has already written the manifest {}: run the backup again",
             self.key()
         );

@@ -91,7 +91,8 @@ impl SourceObject<'_> {
     ) -> anyhow::Result<Digest> {
         // Check the size first. Reading beyond the end of a truncated object would be reported as an error of the object store, not as
         // damage.
-        if let Some(found) = self.bucket.head(self.key).await?.filter(|found| found.bytes != self.bytes) {
+        if let Some(found) = self.bucket.get_object_metadata(self.key).await?.filter(|found| found.bytes != self.bytes)
+        {
             return Err(self.wrong_size(found.bytes).into());
         }
         let chunk =

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_journal::{LogStore, Segment};
-use flamelake_object_storage::{Bucket, BucketDeps, StorageConfig, StorageError};
+use flamelake_journal::{LogStore, WriteAheadLogSegment};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, StorageConfig, StorageError};
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tempfile::TempDir;
@@ -63,7 +63,8 @@ impl DataLocation {
         let mut config = StorageConfig::default();
         config.filesystem.dir = folder.path().display().to_string();
         config.filesystem.reserve_bytes.0 = 0;
-        let bucket = Bucket::open(&config, BucketDeps::new(Arc::clone(clock), &Registry::new())).context(NO_ROOM)?;
+        let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::new(Arc::clone(clock), &Registry::new()))
+            .context(NO_ROOM)?;
         let place = Self::new(config.filesystem.dir, bucket, Vec::new(), CatalogConfig::default(), Arc::clone(clock));
         Ok(Self { _folder: Some(Arc::new(folder)), ..place })
     }
@@ -73,7 +74,7 @@ impl DataLocation {
     }
 
     pub(crate) async fn kind(&self) -> anyhow::Result<PlaceKind> {
-        Ok(match self.bucket.head(BACKUP_MARK).await? {
+        Ok(match self.bucket.get_object_metadata(BACKUP_MARK).await? {
             Some(_) if self.has_had_server().await? => PlaceKind::Storage,
             Some(mark) if mark.bytes == 0 => PlaceKind::Mirror,
             Some(_) => PlaceKind::Snapshots,
@@ -98,7 +99,11 @@ impl DataLocation {
         let segments: Vec<_> = segments.filter(|(_, name)| name.parse::<u64>().is_ok()).collect();
         // A log accepts no more writes if its last segment is the end marker (a tombstone).
         for (log, last) in segments.chunk_by(|a, b| a.0 == b.0).filter_map(<[_]>::last) {
-            if !self.read_optional(&format!("{log}/{last}")).await?.is_some_and(|last| Segment::is_tombstone(&last)) {
+            if !self
+                .read_optional(&format!("{log}/{last}"))
+                .await?
+                .is_some_and(|last| WriteAheadLogSegment::is_end_of_log_marker(&last))
+            {
                 return Ok(Some((*log).to_owned()));
             }
         }

@@ -29,7 +29,7 @@ use anyhow::ensure;
 use flamelake_model::TenantId;
 use futures::future::LocalBoxFuture;
 
-pub use self::undo::UndoList;
+pub use self::undo::ChangesToUndo;
 use crate::history::History;
 use crate::lease::{Activity, Lease};
 use crate::manifest::Manifest;
@@ -56,7 +56,7 @@ pub struct RestoreRequest<'a> {
     pub at_ms: Option<i64>,
     /// The flag `--undo`: changes made after the snapshot that the restore must revert. These are delete requests, token revocations and
     /// tenant removals.
-    pub undo: UndoList,
+    pub undo: ChangesToUndo,
     /// Set if the caller has found that servers use the storage. The text describes the evidence, for error messages.
     pub evidence_of_use: Option<String>,
     /// Receives progress and events.
@@ -65,7 +65,7 @@ pub struct RestoreRequest<'a> {
 
 /// The result of a restore's final check: how many profiles were expected, and how many were found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RestoreCounts {
+pub struct RestoredProfileCounts {
     /// The number of profiles from the snapshots that the storage should contain.
     pub expected: u64,
     /// The number of expected profiles that were found in the storage after the restore.
@@ -93,12 +93,12 @@ struct Run<'a> {
 struct TenantOutcome {
     target: TenantId,
     /// `None` if the restore failed. The cause has already been reported.
-    restored: Option<RestoreCounts>,
+    restored: Option<RestoredProfileCounts>,
 }
 
 impl<'a> RestoreRequest<'a> {
     /// Restores as much as possible. Fails at the end unless every tenant has all expected profiles and documents.
-    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<RestoreCounts>> {
+    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<RestoredProfileCounts>> {
         Box::pin(async move {
             ensure!(
                 self.storage.kind().await? == PlaceKind::Storage,
@@ -125,7 +125,7 @@ impl<'a> RestoreRequest<'a> {
         })
     }
 
-    async fn restore(&self) -> anyhow::Result<RestoreCounts> {
+    async fn restore(&self) -> anyhow::Result<RestoredProfileCounts> {
         let backup_logs = Spool::read_logs(self.backup, &self.tenants, self.report).await?;
         backup_logs.damage.iter().for_each(|damage| self.report.fault(damage.clone()));
         let mut history = History::read(self.backup, self.report).await?;
@@ -188,7 +188,7 @@ impl Run<'_> {
     }
 
     /// Adds up the counts of all tenants. Fails if the restore of any tenant has failed.
-    fn conclude(&self, outcomes: &[TenantOutcome]) -> anyhow::Result<RestoreCounts> {
+    fn conclude(&self, outcomes: &[TenantOutcome]) -> anyhow::Result<RestoredProfileCounts> {
         let failed = outcomes.iter().filter(|outcome| outcome.restored.is_none());
         let failed = BTreeSet::from_iter(failed.map(|outcome| outcome.target.as_str()));
         ensure!(
@@ -200,7 +200,7 @@ impl Run<'_> {
             self.backup_logs.damage.is_empty(),
             "the profiles in damaged segments of the write-ahead logs are not restored"
         );
-        let mut sum = RestoreCounts::default();
+        let mut sum = RestoredProfileCounts::default();
         outcomes.iter().filter_map(|outcome| outcome.restored).for_each(|restored| sum.add(restored));
         Ok(sum)
     }
@@ -212,7 +212,7 @@ impl Run<'_> {
     }
 }
 
-impl RestoreCounts {
+impl RestoredProfileCounts {
     fn add(&mut self, more: Self) {
         self.expected += more.expected;
         self.found += more.found;

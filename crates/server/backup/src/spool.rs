@@ -15,7 +15,7 @@ use bytes::Bytes;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
 use flamelake_ingester::BlockBuilder;
-use flamelake_journal::{JournalError, OldEpoch, Segment, open_older_epochs};
+use flamelake_journal::{JournalError, LogOfEarlierRun, WriteAheadLogSegment, open_logs_of_earlier_runs};
 use flamelake_model::TenantId;
 use futures::StreamExt as _;
 
@@ -51,7 +51,7 @@ impl Spool {
         let mut spool = Self { file, end: 0, tenants: BTreeMap::new(), damage: Vec::new() };
         for logs in &place.logs {
             for ingester in logs.ingesters().await? {
-                for epoch in open_older_epochs(logs, &ingester, None).await? {
+                for epoch in open_logs_of_earlier_runs(logs, &ingester, None).await? {
                     spool
                         .read_log(&epoch, wanted, report)
                         .await
@@ -64,12 +64,12 @@ impl Spool {
 
     async fn read_log(
         &mut self,
-        epoch: &OldEpoch,
+        epoch: &LogOfEarlierRun,
         wanted: &BTreeSet<TenantId>,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let log = epoch.log_name();
-        let mut segments = epoch.segments(0).await?;
+        let mut segments = epoch.read_segments_after(0).await?;
         let mut last = 0;
         // A damaged segment is read a second time, but not a third. This holds the number of the last good segment before the most recent
         // second attempt.
@@ -83,7 +83,7 @@ impl Spool {
                 }
                 // The ingester may have been writing or deleting this segment. Read it again: real damage is still there the second time.
                 Err(JournalError::Damaged { .. }) if reread_after.replace(last) != Some(last) => {
-                    segments = epoch.segments(last).await?
+                    segments = epoch.read_segments_after(last).await?
                 }
                 Err(error @ JournalError::Damaged { .. }) => self.damage.push(format!("log {log}: {error}")),
                 // The ingester has deleted these segments meanwhile, so their rows are in blocks.
@@ -95,7 +95,7 @@ impl Spool {
         Ok(())
     }
 
-    fn add(&mut self, log: &str, segment: Segment, wanted: &BTreeSet<TenantId>) -> anyhow::Result<()> {
+    fn add(&mut self, log: &str, segment: WriteAheadLogSegment, wanted: &BTreeSet<TenantId>) -> anyhow::Result<()> {
         for entry in segment.entries.into_iter().filter(|entry| wanted.is_empty() || wanted.contains(&entry.tenant)) {
             let segments = self.tenants.entry(entry.tenant).or_default().entry(log.to_owned()).or_default();
             for frame in entry.frames {
@@ -119,7 +119,7 @@ impl Spool {
     /// Whether the write-ahead logs have rows of the tenant that are not yet in any block of the catalog `state`.
     pub(crate) fn has_rows_above(&self, tenant: &TenantId, state: &CatalogState) -> bool {
         let mut logs = self.tenants.get(tenant).into_iter().flatten();
-        logs.any(|(log, segments)| segments.range(state.watermark(log) + 1..).next().is_some())
+        logs.any(|(log, segments)| segments.range(state.last_flushed_segment(log) + 1..).next().is_some())
     }
 
     /// Writes the tenant's logged rows that the blocks of `state` do not contain yet into new blocks in `target`. It adds the new blocks to
@@ -132,7 +132,7 @@ impl Spool {
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let store = async |builder: &BlockBuilder, state: &mut CatalogState| {
-            for block in builder.take_blocks(&target.catalog, state)? {
+            for block in builder.encode_and_drain_blocks(&target.catalog, state)? {
                 for (name, bytes) in block.files {
                     let key = format!("{}{name}", block_folder(tenant, block.meta.ulid));
                     put(&target.bucket, &key, bytes, report).await?;
@@ -143,8 +143,8 @@ impl Spool {
         };
         let mut builder = BlockBuilder::new(tenant, state)?;
         for (log, segments) in self.tenants.get(tenant).into_iter().flatten() {
-            for (seq, places) in segments.range(state.watermark(log) + 1..) {
-                builder.add(log, *seq, &self.frames(places)?)?;
+            for (seq, places) in segments.range(state.last_flushed_segment(log) + 1..) {
+                builder.add_log_segment(log, *seq, &self.frames(places)?)?;
                 if builder.buffered_bytes() > BUILDER_BYTES_MAX {
                     store(&builder, state).await?;
                 }

@@ -1,7 +1,7 @@
 //! Verifies and copies whole blocks. `block.json` has the checksums of the other files, and marks the block as complete.
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, META_FILE, Ulid, add_checksum_to_json};
+use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, LogRange, Ulid, add_checksum_to_json};
 use flamelake_block::writer::block_folder;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -47,7 +47,7 @@ impl StoredBlock {
     /// Copies the block to the same keys in `bucket`. `block.json` is written last.
     pub(crate) async fn copy_to(&self, bucket: &Bucket, report: ProgressReporter<'_>) -> anyhow::Result<()> {
         self.copy_tables(bucket, &self.folder, report).await?;
-        put(bucket, &format!("{}{META_FILE}", self.folder), self.description.clone(), report).await
+        put(bucket, &format!("{}{BLOCK_META_FILE_NAME}", self.folder), self.description.clone(), report).await
     }
 
     /// Copies all files but `block.json` into `folder`.
@@ -87,7 +87,7 @@ impl StoredBlock {
 }
 
 pub(crate) fn block_json_key(tenant: &TenantId, block: Ulid) -> String {
-    format!("{}{META_FILE}", block_folder(tenant, block))
+    format!("{}{BLOCK_META_FILE_NAME}", block_folder(tenant, block))
 }
 
 pub(crate) fn blocks_folder(tenant: &TenantId) -> String {

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_model::query::PartialAnswer;
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_ring::RingHandle;
 
@@ -75,11 +75,11 @@ impl IngesterAppendApi for AdmittingSingleIngester {
 
 #[async_trait]
 impl IngesterQueryApi for AdmittingSingleIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.inner.query(request).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.inner.query_for(missing, request).await
     }
 }
@@ -113,15 +113,15 @@ impl IngesterAppendApi for AdmittingIngester {
 
 #[async_trait]
 impl IngesterQueryApi for AdmittingIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let mut answer = self.inner.query(request).await?;
-        answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.epoch());
+        answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.member_list_version());
         Ok(answer)
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let mut answer = self.inner.query_for(missing, request).await?;
-        answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.epoch());
+        answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.member_list_version());
         Ok(answer)
     }
 }
@@ -139,10 +139,10 @@ impl IngesterAdminApi for AdmittingIngester {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
+    use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
     use flamelake_model::selector::Selector;
     use flamelake_model::{TimeRange, TimestampMs};
-    use flamelake_ring::{MemoryStore, Ring, RingConfig, RingDeps};
+    use flamelake_ring::{InMemoryMemberStore, Ring, RingConfig, RingDeps};
     use flamelake_runtime::clock::SystemClock;
     use prometheus::Registry;
 
@@ -159,11 +159,15 @@ mod tests {
 
     #[async_trait]
     impl IngesterQueryApi for AcceptingIngester {
-        async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-            Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
+        async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+            Ok(PartialResultWithStats { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
         }
 
-        async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        async fn query_for(
+            &self,
+            _missing: &str,
+            request: IngesterQuery,
+        ) -> Result<PartialResultWithStats, StatusError> {
             IngesterQueryApi::query(self, request).await
         }
     }
@@ -197,7 +201,7 @@ mod tests {
     #[tokio::test]
     async fn pushes_pass_only_while_admitted_and_answers_tell_the_epoch() {
         let deps = RingDeps { clock: SystemClock::shared(), registry: Registry::new() };
-        let ring = Ring::with_store(Arc::new(MemoryStore::new()), RingConfig::default(), deps);
+        let ring = Ring::open_with_member_store(Arc::new(InMemoryMemberStore::new()), RingConfig::default(), deps);
         let ring = ring.await.unwrap();
         let admission = Admission::default();
         let admitting =
@@ -212,7 +216,7 @@ mod tests {
         assert_eq!(append().await.unwrap().len(), 1);
         admission.close();
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
-        let selection = Selection {
+        let selection = ProfileSelectionCriteria {
             profile_type: None,
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap(),
@@ -223,6 +227,6 @@ mod tests {
             watermarks: Vec::new(),
             query: PartialQuery::LabelNames(selection),
         };
-        assert_eq!(admitting.query(request).await.unwrap().stats.ring_epoch, ring.handle().epoch());
+        assert_eq!(admitting.query(request).await.unwrap().stats.ring_epoch, ring.handle().member_list_version());
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_model::SECOND_NS;
-use flamelake_ring::{MemberAnnouncement, RingHandle, RingHash, RingSnapshot};
+use flamelake_ring::{HashRingPosition, RingHandle, RingSnapshot, StatePublishedByMember};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -37,7 +37,13 @@ impl Announcements {
 
     /// Returns over how many ingesters all distributors spread the profiles that have this routing hash and timestamp. If `needed` is
     /// higher, it also arranges for that number to be published to the other distributors.
-    pub(crate) fn shards(&self, RingHash(key): RingHash, needed: u32, time_ns: i64, now_ns: i64) -> u32 {
+    pub(crate) fn shards(
+        &self,
+        HashRingPosition(key): HashRingPosition,
+        needed: u32,
+        time_ns: i64,
+        now_ns: i64,
+    ) -> u32 {
         let mut spreads = self.spreads.lock();
         if spreads.require(key, needed, now_ns / SECOND_NS) {
             self.changed.notify_one();
@@ -47,11 +53,11 @@ impl Announcements {
 
     /// Reads the announcements of the other cluster members from `snapshot`, and returns this process's own announcement. Pass `routes` as
     /// true if this process is a distributor. Only distributors need the announced number of ingesters per service.
-    pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> MemberAnnouncement {
+    pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> StatePublishedByMember {
         let members = snapshot.members().iter().filter(|_| routes);
         let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();
         let spreads = self.spreads.lock().exchange(&in_ring, now_ns / SECOND_NS);
-        MemberAnnouncement { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
+        StatePublishedByMember { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
     }
 
     /// Publishes this process's announcement whenever it changes. Runs for as long as the process is a member.
@@ -62,7 +68,7 @@ impl Announcements {
         routes: bool,
         clock: &SharedClock,
     ) {
-        let mut published = MemberAnnouncement::default();
+        let mut published = StatePublishedByMember::default();
         loop {
             let snapshot = ring.snapshot();
             let own = self.exchange(&snapshot, routes, clock.unix_nanos());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, RingRegistrar};
-use flamelake_ring::{MemberId, MemberIdentity, Ring, RingError, RingHandle, Role, State};
+use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, MemberLifecycleState, Ring, RingError, RingHandle};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     /// The id of this process in the ring.
-    pub fn own_id(&self) -> &MemberId {
+    pub fn local_member_id(&self) -> &MemberId {
         &self.instance.id
     }
 
@@ -114,7 +114,7 @@ impl Cluster {
 
     /// Returns the hook with which this process's ingester rejoins the cluster. It is needed if another ingester has wrongly considered
     /// this one dead and has closed its write-ahead log.
-    pub fn registrar(&self) -> Arc<dyn RingRegistrar> {
+    pub fn ring_registrar(&self) -> Arc<dyn RingRegistrar> {
         Arc::clone(&self.registration) as _
     }
 
@@ -144,7 +144,7 @@ impl Cluster {
 
     /// Registers in the ring, waits until the other members know this process, and then accepts work.
     pub(crate) async fn join(&self) -> Result<(), RingError> {
-        let membership = self.ring.join(self.instance.clone(), State::Joining).await?;
+        let membership = self.ring.join(self.instance.clone(), MemberLifecycleState::Joining).await?;
         self.registration.begin(membership).await;
         Ok(())
     }
@@ -155,14 +155,14 @@ impl Cluster {
         let members = self.members();
         let ring = self.ring_handle();
         let registration = Arc::clone(&self.registration);
-        let routes = self.instance.roles.contains(&Role::Distributor);
+        let routes = self.instance.roles.contains(&ClusterRole::Distributor);
         let clock = SharedClock::clone(&self.clock);
         members.announcements.exchange(&ring.snapshot(), routes, clock.unix_nanos());
         async move { members.announcements.publish_changes(&ring, &registration, routes, &clock).await }
     }
 
     /// Returns when another process has registered with this process's id.
-    pub async fn wait_until_superseded(&self) {
+    pub async fn wait_until_member_id_is_taken_over(&self) {
         self.registration.superseded().await;
     }
 
@@ -174,18 +174,18 @@ impl Cluster {
             &self.clock,
             "mark this process as LEAVING in the ring",
             RING_UPDATE_TIMEOUT,
-            self.registration.set_state(State::Leaving),
+            self.registration.set_state(MemberLifecycleState::Leaving),
         )
         .await;
     }
 
     /// Sets whether the process commits all rows and leaves the ring when it stops. This overrides the configuration.
-    pub fn set_leaves_at_stop(&self, should_leave: bool) {
+    pub fn set_should_leave_ring_at_shutdown(&self, should_leave: bool) {
         self.leaves.store(should_leave, Ordering::Relaxed);
     }
 
     /// Whether the process will leave the ring when it stops.
-    pub fn leaves_at_stop(&self) -> bool {
+    pub fn should_leave_ring_at_shutdown(&self) -> bool {
         self.leaves.load(Ordering::Relaxed)
     }
 
@@ -202,8 +202,8 @@ impl Cluster {
     /// Leaves the ring if this process is to leave permanently. This is the last step before the ports close.
     pub(crate) async fn leave_at_stop(&self, ingester: Option<&Arc<Ingester>>) {
         self.is_stop_requested.store(true, Ordering::Relaxed);
-        if self.leaves_at_stop() {
-            self.leave_ring(ingester, LINGER).await;
+        if self.should_leave_ring_at_shutdown() {
+            self.leave_ring_and_report_success(ingester, LINGER).await;
         }
     }
 
@@ -214,7 +214,13 @@ impl Cluster {
     pub(crate) async fn stop_ingester(&self, ingester: &Ingester) {
         if self.config.is_alone && self.is_stop_requested.load(Ordering::Relaxed) {
             let what = "write all rows into blocks (they stay in the write-ahead log for the next start)";
-            run_with_timeout(&self.clock, what, self.config.commit_within, ingester.finish_and_delete_logs()).await;
+            run_with_timeout(
+                &self.clock,
+                what,
+                self.config.commit_within,
+                ingester.flush_and_delete_write_ahead_logs(),
+            )
+            .await;
         }
         ingester.stop().await;
     }
@@ -229,7 +235,11 @@ impl Cluster {
     ///
     /// Returns `false` on failure. The process then stays a member, and its log is read at its next start or by another ingester.
     #[boxed]
-    pub async fn leave_ring(&self, ingester: Option<&Arc<Ingester>>, keep_answering_for: Duration) -> bool {
+    pub async fn leave_ring_and_report_success(
+        &self,
+        ingester: Option<&Arc<Ingester>>,
+        keep_answering_for: Duration,
+    ) -> bool {
         if let Some(ingester) = ingester
             && !run_with_timeout(
                 &self.clock,

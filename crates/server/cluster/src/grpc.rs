@@ -6,13 +6,13 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterApi, StoreGatewayApi};
 use flamelake_ingester::RemoteIngester;
 use flamelake_model::StatusError;
-use flamelake_ring::Member;
+use flamelake_ring::ClusterMemberRecord;
 use flamelake_rpc::peer::PeerChannels;
 use flamelake_store_gateway::RemoteStoreGateway;
 
 use crate::member_rpc::{view, wait_for_epoch};
 use crate::remote::MemberConnector;
-use crate::ring_view::{KnownIngester, RingView};
+use crate::ring_view::{KnownIngester, VersionedIngesterList};
 
 /// The implementation of [`MemberConnector`] that the server uses.
 #[derive(Clone, Debug)]
@@ -31,19 +31,19 @@ impl MemberConnector for GrpcMemberConnector {
         Arc::new(RemoteIngester::new(address, self.0.clone()))
     }
 
-    fn gateway(&self, member: &Member) -> Arc<dyn StoreGatewayApi> {
+    fn gateway(&self, member: &ClusterMemberRecord) -> Arc<dyn StoreGatewayApi> {
         Arc::new(RemoteStoreGateway::new(&member.address, self.0.clone()))
     }
 
-    async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+    async fn wait_for_epoch(&self, member: &ClusterMemberRecord, epoch: u64) -> Result<u64, StatusError> {
         wait_for_epoch(&self.0, member, epoch).await
     }
 
-    async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
+    async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError> {
         view(&self.0, of).await
     }
 
     fn keep_only(&self, is_member: &dyn Fn(&str) -> bool) {
-        self.0.retain_addresses(is_member);
+        self.0.retain_channels_by_address(is_member);
     }
 }

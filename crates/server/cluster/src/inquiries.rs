@@ -10,7 +10,7 @@ use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryService
 use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
 use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, Broadcaster};
 use flamelake_model::StatusError;
-use flamelake_ring::{Member, MemberId, RingHandle, Role};
+use flamelake_ring::{ClusterMemberRecord, ClusterRole, MemberId, RingHandle};
 use flamelake_rpc::peer::{self, PeerChannels};
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -31,13 +31,13 @@ pub struct RingBroadcaster {
 
 impl RingBroadcaster {
     /// Creates the broadcaster. It cannot answer requests from other members until a handler for their topic is added with
-    /// [`register`](Self::register).
+    /// [`register_topic_handler`](Self::register_topic_handler).
     pub fn new(ring: RingHandle, local_member_id: MemberId, peer_channels: PeerChannels) -> Arc<Self> {
         Arc::new(Self { ring, own_id: local_member_id, peers: peer_channels, respondents: Mutex::default() })
     }
 
     /// Registers the component of this process that handles requests about `topic`.
-    pub fn register(&self, topic: BroadcastTopic, handler: &Arc<impl BroadcastHandler + 'static>) {
+    pub fn register_topic_handler(&self, topic: BroadcastTopic, handler: &Arc<impl BroadcastHandler + 'static>) {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(handler) as _);
     }
 
@@ -51,7 +51,12 @@ impl RingBroadcaster {
         Some(respondent.answer(request).await)
     }
 
-    async fn call(&self, member: &Member, topic: BroadcastTopic, request: Vec<u8>) -> Result<Vec<u8>, StatusError> {
+    async fn call(
+        &self,
+        member: &ClusterMemberRecord,
+        topic: BroadcastTopic,
+        request: Vec<u8>,
+    ) -> Result<Vec<u8>, StatusError> {
         let mut client =
             InquiryServiceClient::new(self.peers.channel(&member.address)?).max_decoding_message_size(ANSWER_BYTES_MAX);
         let answer = client
@@ -70,12 +75,12 @@ impl Broadcaster for RingBroadcaster {
     ) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
         let role = match topic {
             BroadcastTopic::Admin => None,
-            BroadcastTopic::Pushes => Some(Role::Distributor),
-            BroadcastTopic::StoredBytes => Some(Role::Compactor),
+            BroadcastTopic::Pushes => Some(ClusterRole::Distributor),
+            BroadcastTopic::StoredBytes => Some(ClusterRole::Compactor),
         };
         let snapshot = self.ring.snapshot();
         let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
-        self.peers.retain_addresses(|address| others.iter().any(|member| member.address == address));
+        self.peers.retain_channels_by_address(|address| others.iter().any(|member| member.address == address));
         others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
         let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));
         let (own, answers) = futures::join!(self.answer(topic as u32, &request), calls);
@@ -91,7 +96,7 @@ impl Broadcaster for RingBroadcaster {
 #[async_trait]
 impl InquiryService for RingBroadcaster {
     async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
-        let (v1::AskRequest { topic, json }, timeout) = peer::accept_peer_request(request)?;
+        let (v1::AskRequest { topic, json }, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         let answer = async {
             self.answer(topic, &json)
                 .await

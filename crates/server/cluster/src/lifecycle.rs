@@ -89,7 +89,7 @@ impl ProcessLifecycle {
         let ring = cluster.ring_handle();
         self.0
             .set_shutdown_stage(RING)
-            .on_stop("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
+            .add_shutdown_hook("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
         self.0
             .set_shutdown_stage(RING)
             .spawn_task("ring", MARGIN, |stop| until_failed(stop, async move { ring.wait_for_task_failure().await }));
@@ -101,11 +101,9 @@ impl ProcessLifecycle {
         let failing = Arc::clone(ingester);
         let within = LOG_TIMEOUT + cluster.commit_within();
         let member = Arc::clone(cluster);
-        self.0.set_shutdown_stage(INGESTER).on_stop(
-            "log",
-            within,
-            async move { member.stop_ingester(&stopping).await },
-        );
+        self.0
+            .set_shutdown_stage(INGESTER)
+            .add_shutdown_hook("log", within, async move { member.stop_ingester(&stopping).await });
         let failed = async move { failing.wait_for_task_failure().await };
         self.0.set_shutdown_stage(INGESTER).spawn_task("ingester", MARGIN, |stop| until_failed(stop, failed));
         let recoverer = cluster.recoverer(ingester);
@@ -124,7 +122,7 @@ impl ProcessLifecycle {
 
     /// Adds a notification that runs at shutdown, before the ports close.
     pub fn add_shutdown_notification(&mut self, name: &'static str, notify: impl Future<Output = ()> + Send + 'static) {
-        self.0.set_shutdown_stage(NOTIFY).on_stop(name, MARGIN, notify);
+        self.0.set_shutdown_stage(NOTIFY).add_shutdown_hook(name, MARGIN, notify);
     }
 
     /// Joins the ring, calls `on_ready`, runs until `shutdown` completes, and then stops all tasks in order.
@@ -168,7 +166,7 @@ async fn until_failed(
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{MemberId, MemberIdentity, MemoryStore, Ring, RingConfig, RingDeps, Role};
+    use flamelake_ring::{ClusterRole, InMemoryMemberStore, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
     use flamelake_rpc::peer::{PeerChannels, PeerConfig};
     use flamelake_runtime::clock::SystemClock;
     use parking_lot::Mutex;
@@ -183,13 +181,13 @@ mod tests {
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
         // The only member leaves. By default, the ring would distrust the empty list for two minutes.
         let config = RingConfig { drop_grace: Duration::ZERO, ..RingConfig::default() };
-        let ring = Ring::with_store(Arc::new(MemoryStore::new()), config, deps).await.unwrap();
+        let ring = Ring::open_with_member_store(Arc::new(InMemoryMemberStore::new()), config, deps).await.unwrap();
         let second = Duration::from_secs(1);
         let config = ClusterConfig { is_alone: false, leaves_at_stop, commit_within: second, lease_ttl: second };
         let instance = MemberIdentity {
             id: MemberId::parse("a").unwrap(),
             incarnation: Ulid::new(),
-            roles: vec![Role::Querier],
+            roles: vec![ClusterRole::Querier],
             address: "127.0.0.1:1".to_owned(),
             zone: String::new(),
             log_url: None,
@@ -207,7 +205,7 @@ mod tests {
         let cluster = cluster(leaves_at_stop).await;
         let is_member = {
             let ring = cluster.ring_handle();
-            let id = cluster.own_id().clone();
+            let id = cluster.local_member_id().clone();
             move || ring.snapshot().get(&id).is_some()
         };
         let events = Arc::new(Mutex::new(Vec::new()));

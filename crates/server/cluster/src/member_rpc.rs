@@ -10,12 +10,12 @@ use flamelake_api::flamelake::member::v1;
 use flamelake_api::flamelake::member::v1::member_service_client::MemberServiceClient;
 use flamelake_api::flamelake::member::v1::member_service_server::{MemberService, MemberServiceServer};
 use flamelake_model::StatusError;
-use flamelake_ring::{Member, RingHandle};
+use flamelake_ring::{ClusterMemberRecord, RingHandle};
 use flamelake_rpc::peer::{self, PeerChannels};
 use flamelake_runtime::clock::SharedClock;
 use tonic::{Request, Response, Status};
 
-use crate::ring_view::{KnownIngester, RingView};
+use crate::ring_view::{KnownIngester, VersionedIngesterList};
 
 /// How long this process waits for the version of the member list that a caller asks about. After that, it answers with the version that it
 /// has.
@@ -30,25 +30,25 @@ struct MemberRpc {
 }
 
 /// Builds the service for the internal port.
-pub fn member_service(ring: RingHandle, clock: SharedClock) -> MemberServiceServer<impl MemberService> {
+pub fn member_list_grpc_service(ring: RingHandle, clock: SharedClock) -> MemberServiceServer<impl MemberService> {
     MemberServiceServer::new(MemberRpc { ring, clock })
 }
 
 #[tonic::async_trait]
 impl MemberService for MemberRpc {
     async fn note(&self, request: Request<v1::NoteRequest>) -> Result<Response<v1::NoteResponse>, Status> {
-        let (request, _) = peer::accept_peer_request(request)?;
+        let (request, _) = peer::check_protocol_and_unwrap_request(request)?;
         tokio::select! {
             biased;
-            _ = self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= request.epoch) => {}
+            _ = self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= request.epoch) => {}
             () = self.clock.sleep(EPOCH_WAIT) => {}
         }
-        Ok(Response::new(v1::NoteResponse { epoch: self.ring.epoch() }))
+        Ok(Response::new(v1::NoteResponse { epoch: self.ring.member_list_version() }))
     }
 
     async fn view(&self, request: Request<v1::ViewRequest>) -> Result<Response<v1::ViewResponse>, Status> {
-        peer::accept_peer_request(request)?;
-        let RingView { epoch, ingesters } = RingView::from_snapshot(&self.ring.snapshot());
+        peer::check_protocol_and_unwrap_request(request)?;
+        let VersionedIngesterList { epoch, ingesters } = VersionedIngesterList::from_snapshot(&self.ring.snapshot());
         let ingester = |KnownIngester { name, address }| v1::Ingester { id: name, address };
         Ok(Response::new(v1::ViewResponse { epoch, ingesters: ingesters.into_iter().map(ingester).collect() }))
     }
@@ -56,7 +56,11 @@ impl MemberService for MemberRpc {
 
 /// Asks `member` which version of the cluster's member list it has. If its version is below `epoch`, it waits briefly for an update before
 /// it answers.
-pub(crate) async fn wait_for_epoch(peers: &PeerChannels, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+pub(crate) async fn wait_for_epoch(
+    peers: &PeerChannels,
+    member: &ClusterMemberRecord,
+    epoch: u64,
+) -> Result<u64, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&member.address)?);
     let request = peer::build_peer_request(v1::NoteRequest { epoch }, CALL_TIMEOUT);
     let answer =
@@ -65,11 +69,11 @@ pub(crate) async fn wait_for_epoch(peers: &PeerChannels, member: &Member, epoch:
 }
 
 /// Fetches an ingester's view of the ring.
-pub(crate) async fn view(peers: &PeerChannels, of: &KnownIngester) -> Result<RingView, StatusError> {
+pub(crate) async fn view(peers: &PeerChannels, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&of.address)?);
     let request = peer::build_peer_request(v1::ViewRequest {}, CALL_TIMEOUT);
     let answer =
         client.view(request).await.map_err(|status| peer::error_from_peer_status(&of.name, &status))?.into_inner();
     let ingester = |v1::Ingester { id, address }| KnownIngester { name: id, address };
-    Ok(RingView { epoch: answer.epoch, ingesters: answer.ingesters.into_iter().map(ingester).collect() })
+    Ok(VersionedIngesterList { epoch: answer.epoch, ingesters: answer.ingesters.into_iter().map(ingester).collect() })
 }

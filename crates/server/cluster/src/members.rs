@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQueryApi, IngesterSet,
-    IngestersForDeletes, IngestersForPushes, IngestersForQueries, StoreGatewayApi, StoreGateways,
+    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterMembershipSnapshot,
+    IngesterQueryApi, IngestersForDeletes, IngestersForPushes, IngestersForQueries, StoreGatewayApi,
+    StoreGatewayLocator,
 };
 use flamelake_model::{StatusError, TenantId};
-use flamelake_ring::{self as ring, MemberId, MemberStatus, RingHandle, RingHash, Role};
+use flamelake_ring::{self as ring, ClusterRole, HashRingPosition, MemberId, MemberStatus, RingHandle};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
@@ -21,7 +22,7 @@ use ulid::Ulid;
 
 use crate::announcements::Announcements;
 use crate::remote::MemberConnector;
-use crate::ring_view::RingView;
+use crate::ring_view::VersionedIngesterList;
 
 /// Maximum number of store-gateways that are tried for one block, and of ingesters that are asked to answer for an unreachable ingester.
 const CANDIDATES: usize = 3;
@@ -37,9 +38,10 @@ const ETCD_WAIT: Duration = Duration::from_millis(300);
 
 /// Returns the ingesters that can take over the log of a missing ingester, in order of preference. Ingesters whose own log is on a local
 /// disk are excluded, because they cannot read a log in the bucket.
-pub(crate) fn takeover_candidates(snapshot: &ring::RingSnapshot, missing: &str) -> Vec<Arc<ring::Member>> {
-    let mut members = snapshot.ingesters_for(RingHash::for_member(missing), snapshot.members().len());
-    members.retain(|member| member.log_is_shared() && member.id.as_str() != missing);
+pub(crate) fn takeover_candidates(snapshot: &ring::RingSnapshot, missing: &str) -> Vec<Arc<ring::ClusterMemberRecord>> {
+    let mut members = snapshot
+        .ingesters_for_ring_position(HashRingPosition::for_log_recovery_of_member(missing), snapshot.members().len());
+    members.retain(|member| member.is_log_recoverable_by_others() && member.id.as_str() != missing);
     members
 }
 
@@ -51,7 +53,7 @@ pub struct RingMembers {
     clock: SharedClock,
     /// The list of ingesters that was fetched from an ingester because updates from etcd were late. It is used as long as it is newer than
     /// the list from etcd.
-    fetched_view: Mutex<Option<RingView>>,
+    fetched_view: Mutex<Option<VersionedIngesterList>>,
     ingester: OnceLock<Arc<dyn IngesterApi>>,
     gateway: OnceLock<Arc<dyn StoreGatewayApi>>,
     pub(crate) announcements: Announcements,
@@ -84,35 +86,35 @@ impl RingMembers {
     }
 
     /// Sets the local store-gateway, which is then called in memory.
-    pub fn set_gateway(&self, gateway: Arc<dyn StoreGatewayApi>) {
+    pub fn set_local_store_gateway(&self, gateway: Arc<dyn StoreGatewayApi>) {
         let _ = self.gateway.set(gateway);
     }
 
     /// Whether this process evaluates the tenant's recording rules. While the ring changes, this may be true in two processes.
-    pub fn evaluates_rules_of(&self, tenant: &TenantId) -> bool {
-        self.ring.snapshot().querier_for(tenant).is_some_and(|member| member.id == self.own)
+    pub fn evaluates_recording_rules_of(&self, tenant: &TenantId) -> bool {
+        self.ring.snapshot().querier_for_recording_rules(tenant).is_some_and(|member| member.id == self.own)
     }
 
     /// Whether the cluster can assign work to this process: it is alive and `ACTIVE`, and can read the current storage format.
     pub fn can_be_assigned_work(&self) -> bool {
-        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.is_usable())
+        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.can_be_given_work())
     }
 
     /// Whether this process merges the tenant's blocks. While the ring changes, this may be true in two processes.
     pub fn merges_blocks_of(&self, tenant: &TenantId) -> bool {
-        self.ring.snapshot().compactor_for(tenant).is_some_and(|member| member.id == self.own)
+        self.ring.snapshot().compactor_for_tenant(tenant).is_some_and(|member| member.id == self.own)
     }
 
     /// Returns the index of this process among the compactors that can be assigned work, and the number of these compactors. `None` if this
     /// process is not one of them.
-    pub fn compactor_position(&self) -> Option<(usize, usize)> {
+    pub fn local_compactor_index_and_count(&self) -> Option<(usize, usize)> {
         self.ring.snapshot().compactor_index_and_count(&self.own)
     }
 
     /// The highest format version of catalogs and blocks that all members of the cluster can read. It is `None` while this process's member
     /// list may be incomplete.
     pub fn common_storage_format_version(&self) -> Option<u32> {
-        self.ring.snapshot_if_complete().map(|snapshot| snapshot.common_storage_format_version())
+        self.ring.snapshot_if_no_member_is_missing().map(|snapshot| snapshot.common_storage_format_version())
     }
 
     /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
@@ -131,11 +133,11 @@ impl RingMembers {
     }
 
     /// The newest known list of ingesters, from etcd or from an ingester.
-    fn view(&self) -> RingView {
+    fn view(&self) -> VersionedIngesterList {
         let snapshot = self.ring.snapshot();
         let fetched_view =
-            self.fetched_view.lock().clone().filter(|fetched_view| fetched_view.epoch > snapshot.epoch());
-        fetched_view.unwrap_or_else(|| RingView::from_snapshot(&snapshot))
+            self.fetched_view.lock().clone().filter(|fetched_view| fetched_view.epoch > snapshot.member_list_version());
+        fetched_view.unwrap_or_else(|| VersionedIngesterList::from_snapshot(&snapshot))
     }
 
     /// Fetches the list of ingesters from any ingester whose version of it is at least `epoch`. Returns whether one had such a version.
@@ -159,8 +161,8 @@ impl RingMembers {
 
     /// Waits briefly until some cluster member with this role is available. A short wait often helps: this process learns of a new member
     /// with a small delay, and a member whose etcd lease has expired usually returns at once.
-    async fn until_any(&self, role: Role, is_available: fn(&MemberStatus) -> bool) {
-        let has_one = |snapshot: &ring::RingSnapshot| snapshot.with_role(role).any(is_available);
+    async fn until_any(&self, role: ClusterRole, is_available: fn(&MemberStatus) -> bool) {
+        let has_one = |snapshot: &ring::RingSnapshot| snapshot.members_with_role(role).any(is_available);
         if has_one(&self.ring.snapshot()) {
             return;
         }
@@ -185,7 +187,7 @@ impl RingMembers {
         ClusterMemberHandle { name: name.to_owned(), api: narrow(api) }
     }
 
-    fn gateway(&self, member: &ring::Member) -> ClusterMemberHandle<dyn StoreGatewayApi> {
+    fn gateway(&self, member: &ring::ClusterMemberRecord) -> ClusterMemberHandle<dyn StoreGatewayApi> {
         let api: Arc<dyn StoreGatewayApi> = match self.gateway.get() {
             Some(own) if member.id == self.own => Arc::clone(own),
             _ => self.remote.gateway(member),
@@ -208,14 +210,16 @@ impl IngestersForPushes for RingMembers {
     }
 
     fn agree_on_shards(&self, tenant: &TenantId, service: Option<&str>, needed: usize, time_ns: i64) -> usize {
-        let key = service
-            .map_or_else(|| RingHash::for_first_ingester(tenant), |service| RingHash::for_service(tenant, service));
+        let key = service.map_or_else(
+            || HashRingPosition::for_first_ingester_of_tenant(tenant),
+            |service| HashRingPosition::for_service(tenant, service),
+        );
         self.announcements.shards(key, u32::try_from(needed).unwrap_or(u32::MAX), time_ns, self.clock.unix_nanos())
             as usize
     }
 
     async fn wait_until_writable(&self) {
-        self.until_any(Role::Ingester, MemberStatus::takes_writes).await;
+        self.until_any(ClusterRole::Ingester, MemberStatus::accepts_pushes).await;
     }
 }
 
@@ -225,7 +229,7 @@ impl IngestersForDeletes for RingMembers {
         // Make sure that this process knows every ingester, by asking the known ingesters for their member lists. A new ingester accepts
         // pushes once the other ingesters know it, so a compactor's own list may lack it.
         loop {
-            let RingView { epoch, ingesters } = self.view();
+            let VersionedIngesterList { epoch, ingesters } = self.view();
             let others = ingesters.iter().filter(|known| known.name != self.own.as_str());
             let views = others.map(|known| self.remote.view(known).map_err(|error| (known.name.clone(), error)));
             match try_join_all(views).await?.into_iter().max_by_key(|view| view.epoch) {
@@ -243,16 +247,17 @@ impl IngestersForDeletes for RingMembers {
 
 #[async_trait]
 impl IngestersForQueries for RingMembers {
-    fn all(&self) -> IngesterSet {
-        let RingView { epoch, ingesters } = self.view();
+    fn all(&self) -> IngesterMembershipSnapshot {
+        let VersionedIngesterList { epoch, ingesters } = self.view();
         let members =
             ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect();
         // Some ingesters register in a tenant's catalog before they accept its rows. `marking` lists them, and a query skips them unless
         // the catalog names them. That is safe only if this process's member list is complete. Otherwise leave `marking` empty, so that all
         // ingesters are queried and can report a newer list.
-        let complete = self.ring.snapshot_if_complete().filter(|snapshot| snapshot.epoch() == epoch);
+        let complete =
+            self.ring.snapshot_if_no_member_is_missing().filter(|snapshot| snapshot.member_list_version() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);
-        IngesterSet { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
+        IngesterMembershipSnapshot { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
     }
 
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError> {
@@ -264,7 +269,7 @@ impl IngestersForQueries for RingMembers {
         };
         tokio::select! {
             biased;
-            _ = self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= epoch) => Ok(()),
+            _ = self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= epoch) => Ok(()),
             () = from_ingesters => Ok(()),
             () = self.clock.sleep(CATCH_UP_TIMEOUT) => Err(StatusError::unavailable(format!(
                 "cannot refresh this process's outdated list of cluster members (it has version {}, but an ingester has version {epoch}): check the connection to etcd",
@@ -274,7 +279,7 @@ impl IngestersForQueries for RingMembers {
     }
 
     async fn changed(&self, epoch: u64) {
-        self.ring.wait_for_snapshot(|snapshot| snapshot.epoch() > epoch).await;
+        self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() > epoch).await;
     }
 
     fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
@@ -298,15 +303,16 @@ impl IngestersForQueries for RingMembers {
 
     fn is_recoverable(&self, name: &str) -> bool {
         let snapshot = self.ring.snapshot();
-        MemberId::parse(name).is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.log_is_shared()))
+        MemberId::parse(name)
+            .is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.is_log_recoverable_by_others()))
     }
 }
 
 #[async_trait]
-impl StoreGateways for RingMembers {
+impl StoreGatewayLocator for RingMembers {
     fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
-        let mut members = self.ring.snapshot().gateways_for(block, CANDIDATES);
+        let mut members = self.ring.snapshot().store_gateways_for_block(block, CANDIDATES);
         // Skip the store-gateways that cannot read the newest storage format. The member list may still show them as usable, if this
         // process has only just found a catalog in that format.
         members.retain(|member| member.newest_readable_format_version() >= self.announcements.stored_format());
@@ -314,7 +320,7 @@ impl StoreGateways for RingMembers {
     }
 
     async fn wait_until_readable(&self) {
-        self.until_any(Role::StoreGateway, MemberStatus::is_usable).await;
+        self.until_any(ClusterRole::StoreGateway, MemberStatus::can_be_given_work).await;
     }
 
     async fn ping(&self, name: &str) {
@@ -332,7 +338,7 @@ impl StoreGateways for RingMembers {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{MemberIdentity, MemoryStore, Ring, RingConfig, RingDeps, State};
+    use flamelake_ring::{InMemoryMemberStore, MemberIdentity, MemberLifecycleState, Ring, RingConfig, RingDeps};
     use flamelake_rpc::peer::{PeerChannels, PeerConfig};
     use flamelake_runtime::clock::SystemClock;
     use prometheus::Registry;
@@ -346,7 +352,9 @@ mod tests {
     async fn requests_wait_a_moment_for_a_member_at_work() {
         let clock = SystemClock::shared();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
-        let ring = Ring::with_store(Arc::new(MemoryStore::new()), RingConfig::default(), deps).await.unwrap();
+        let ring = Ring::open_with_member_store(Arc::new(InMemoryMemberStore::new()), RingConfig::default(), deps)
+            .await
+            .unwrap();
         let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
         let members = RingMembers::new(ring.handle(), MemberId::parse("front").unwrap(), remote, Arc::clone(&clock));
         let seconds_waited = async || {
@@ -362,7 +370,7 @@ mod tests {
         let instance = MemberIdentity {
             id: MemberId::parse("back").unwrap(),
             incarnation: Ulid::new(),
-            roles: vec![Role::Ingester, Role::StoreGateway],
+            roles: vec![ClusterRole::Ingester, ClusterRole::StoreGateway],
             address: "127.0.0.1:1".to_owned(),
             zone: String::new(),
             log_url: None,
@@ -370,16 +378,16 @@ mod tests {
             storage_format: None,
             reads_format: None,
         };
-        let membership = ring.join(instance, State::Joining).await.unwrap();
+        let membership = ring.join(instance, MemberLifecycleState::Joining).await.unwrap();
         let activate = async {
             clock.sleep(Duration::from_secs(1)).await;
-            membership.set_state(State::Active).await.unwrap();
+            membership.set_state(MemberLifecycleState::Active).await.unwrap();
         };
         assert_eq!(tokio::join!(seconds_waited(), activate).0, (1, 1), "joining");
         assert_eq!(seconds_waited().await, (0, 0), "active");
 
-        membership.set_read_only(true).await.unwrap();
-        ring.handle().wait_for_snapshot(|snapshot| !snapshot.members()[0].takes_writes()).await;
+        membership.set_read_only_and_get_start_ms(true).await.unwrap();
+        ring.handle().wait_for_snapshot(|snapshot| !snapshot.members()[0].accepts_pushes()).await;
         assert_eq!(seconds_waited().await, (3, 0), "read-only");
     }
 }

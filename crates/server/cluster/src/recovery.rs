@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_ingester::Ingester;
-use flamelake_ring::{Member, MemberId, RingHandle};
+use flamelake_ring::{ClusterMemberRecord, MemberId, RingHandle};
 use flamelake_runtime::clock::SharedClock;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -39,8 +39,8 @@ impl Recoverer {
         loop {
             self.clock.sleep(TICK).await;
             self.members.close_old_connections();
-            for member in self.ring.lost_members() {
-                if member.log_is_shared() && self.is_chosen_to_recover(member.id.as_str()) {
+            for member in self.ring.members_due_for_recovery_or_removal() {
+                if member.is_log_recoverable_by_others() && self.is_chosen_to_recover(member.id.as_str()) {
                     self.recover(&member).await;
                 }
             }
@@ -56,13 +56,13 @@ impl Recoverer {
         takeover_candidates(&self.ring.snapshot(), lost).first().is_some_and(|member| member.id == self.own)
     }
 
-    async fn recover(&self, member: &Member) {
+    async fn recover(&self, member: &ClusterMemberRecord) {
         warn!(member = %member.id, "an ingester is considered dead, so this process is recovering its write-ahead log");
         if let Err(error) = self.ingester.recover_dead_ingester(member.id.as_str()).await {
             warn!(member = %member.id, error = &error as &dyn std::error::Error, "cannot recover the write-ahead log of a lost ingester; will retry");
             return;
         }
-        match self.ring.remove_recovered(member).await {
+        match self.ring.try_remove_recovered_member(member).await {
             Ok(true) => {
                 info!(member = %member.id, "recovered the log of a lost ingester and removed the ingester from the ring")
             }
@@ -91,7 +91,7 @@ impl Recoverer {
         let is_member =
             |name: &str| MemberId::parse(name).is_ok_and(|id| id == self.own || snapshot.get(&id).is_some());
         for name in orphans.due(found.into_iter().filter(|name| !is_member(name)).collect()) {
-            if !self.ingester.has_local_log() && !self.is_chosen_to_recover(&name) {
+            if !self.ingester.is_write_ahead_log_on_local_disk() && !self.is_chosen_to_recover(&name) {
                 continue;
             }
             match self.ingester.recover_dead_ingester(&name).await {

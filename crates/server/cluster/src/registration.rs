@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_ingester::RingRegistrar;
-use flamelake_ring::{Member, MemberAnnouncement, MemberIdentity, Membership, RingError, RingHandle, Role, State};
+use flamelake_ring::{
+    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, Membership, RingError, RingHandle,
+    StatePublishedByMember,
+};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::join_all;
 use tokio::sync::{Mutex, OnceCell};
@@ -19,7 +22,7 @@ use crate::remote::MemberConnector;
 const PAUSE: Duration = Duration::from_millis(200);
 /// How long a joining process waits for other members to confirm that they know it, as a multiple of the etcd lease's TTL. A member that
 /// has not confirmed by then is either considered dead, or will learn of the new process when it queries an ingester
-/// (`IngesterSet::epoch`).
+/// (`IngesterMembershipSnapshot::epoch`).
 const LEASES: u32 = 3;
 
 /// Changes this process's state in the ring, and admits or refuses pushes accordingly.
@@ -53,7 +56,7 @@ impl Registration {
     /// Completes joining the cluster. `membership` is this process's new entry, in the state `JOINING`. It is announced to the other
     /// members and then changed to `ACTIVE`.
     pub(crate) async fn begin(&self, membership: Membership) {
-        let token = membership.superseded_token();
+        let token = membership.token_cancelled_when_superseded();
         let _ = self.superseded.set(token);
         let mut slot = self.membership.lock().await;
         let membership = slot.insert(membership);
@@ -69,16 +72,16 @@ impl Registration {
         }
     }
 
-    pub(crate) async fn set_state(&self, state: State) -> Result<(), RingError> {
+    pub(crate) async fn set_state(&self, state: MemberLifecycleState) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
             Some(membership) => membership.set_state(state).await,
             None => Ok(()),
         }
     }
 
-    pub(crate) async fn publish(&self, announcement: &MemberAnnouncement) -> Result<(), RingError> {
+    pub(crate) async fn publish(&self, announcement: &StatePublishedByMember) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
-            Some(membership) => membership.announce(announcement).await,
+            Some(membership) => membership.publish_announcement(announcement).await,
             None => Ok(()),
         }
     }
@@ -87,7 +90,7 @@ impl Registration {
     pub(crate) async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return Ok(None) };
-        let since = membership.set_read_only(read_only).await?;
+        let since = membership.set_read_only_and_get_start_ms(read_only).await?;
         self.admission.set_read_only(since);
         Ok(since)
     }
@@ -111,12 +114,12 @@ impl Registration {
     /// Changes this process's state in etcd to `ACTIVE`. The ingester starts accepting pushes before that, because a distributor may see
     /// the new state before etcd has confirmed it to this process.
     async fn activate(&self, membership: &Membership) {
-        let superseded = membership.superseded_token();
+        let superseded = membership.token_cancelled_when_superseded();
         if superseded.is_cancelled() {
             return;
         }
         self.admission.open();
-        self.retry_until_done(|| membership.set_state(State::Active)).await;
+        self.retry_until_done(|| membership.set_state(MemberLifecycleState::Active)).await;
         if superseded.is_cancelled() {
             self.admission.close();
         }
@@ -143,19 +146,19 @@ impl Registration {
         // Read-only mode carries over from the previous registration.
         self.admission.set_read_only(snapshot.get(&self.instance.id).and_then(|seen| seen.member.read_only_since_ms));
         let others = snapshot.members().iter().filter(|seen| seen.member.id != self.instance.id && seen.healthy);
-        let announce = join_all(others.map(|seen| self.announce(&seen.member, snapshot.epoch())));
+        let announce = join_all(others.map(|seen| self.announce(&seen.member, snapshot.member_list_version())));
         tokio::select! {
             biased;
-            _ = announce => info!(epoch = snapshot.epoch(), "all live queriers and ingesters have seen this process join the ring"),
+            _ = announce => info!(epoch = snapshot.member_list_version(), "all live queriers and ingesters have seen this process join the ring"),
             () = self.clock.sleep(self.lease_ttl.max(self.ring.lease_ttl()) * LEASES) => {
-                warn!(epoch = snapshot.epoch(), "some cluster members did not confirm in time that this process joined the ring; continuing, because they will get the new member list from the ingesters");
+                warn!(epoch = snapshot.member_list_version(), "some cluster members did not confirm in time that this process joined the ring; continuing, because they will get the new member list from the ingesters");
             }
         }
     }
 
-    async fn announce(&self, member: &Member, epoch: u64) {
+    async fn announce(&self, member: &ClusterMemberRecord, epoch: u64) {
         // Only queriers and ingesters need to know, because only they query ingesters or answer for them.
-        if !member.has_role(Role::Querier) && !member.has_role(Role::Ingester) {
+        if !member.has_role(ClusterRole::Querier) && !member.has_role(ClusterRole::Ingester) {
             return;
         }
         loop {
@@ -180,7 +183,7 @@ impl RingRegistrar for Registration {
         self.admission.close();
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return };
-        self.retry_until_done(|| membership.set_state(State::Joining)).await;
+        self.retry_until_done(|| membership.set_state(MemberLifecycleState::Joining)).await;
         self.announce_to_all().await;
         self.activate(membership).await;
     }
@@ -188,7 +191,7 @@ impl RingRegistrar for Registration {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{MemberId, MemoryStore, Ring, RingConfig, RingDeps};
+    use flamelake_ring::{InMemoryMemberStore, MemberId, Ring, RingConfig, RingDeps};
     use flamelake_rpc::peer::{PeerChannels, PeerConfig};
     use flamelake_runtime::clock::SystemClock;
     use prometheus::Registry;
@@ -200,15 +203,15 @@ mod tests {
     /// A write to etcd that has failed or is still unconfirmed may nevertheless have reached the distributors.
     #[tokio::test(start_paused = true)]
     async fn pushes_pass_before_the_store_confirms_the_active_state() {
-        let store = MemoryStore::new();
+        let store = InMemoryMemberStore::new();
         let clock = SystemClock::shared();
         let admission = Admission::default();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
-        let ring = Ring::with_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
+        let ring = Ring::open_with_member_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
         let instance = MemberIdentity {
             id: MemberId::parse("a").unwrap(),
             incarnation: Ulid::new(),
-            roles: vec![Role::Ingester],
+            roles: vec![ClusterRole::Ingester],
             address: "127.0.0.1:1".to_owned(),
             zone: String::new(),
             log_url: None,
@@ -216,16 +219,16 @@ mod tests {
             storage_format: None,
             reads_format: None,
         };
-        let membership = ring.join(instance.clone(), State::Joining).await.unwrap();
+        let membership = ring.join(instance.clone(), MemberLifecycleState::Joining).await.unwrap();
         let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
         let registration = Registration::new(ring.handle(), instance, admission.clone(), remote, clock, PAUSE);
         assert!(admission.check().is_err());
 
-        store.set_down(true);
+        store.simulate_outage(true);
         let mut activated = std::pin::pin!(registration.activate(&membership));
         assert!(tokio::time::timeout(3 * PAUSE, &mut activated).await.is_err(), "the store has not confirmed it");
         assert!(admission.check().is_ok());
-        store.set_down(false);
+        store.simulate_outage(false);
         activated.await;
         assert!(admission.check().is_ok());
     }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_api::roles::{IngesterApi, StoreGatewayApi};
 use flamelake_model::StatusError;
-use flamelake_ring::Member;
+use flamelake_ring::ClusterMemberRecord;
 
-use crate::ring_view::{KnownIngester, RingView};
+use crate::ring_view::{KnownIngester, VersionedIngesterList};
 
 /// Reaches the roles and members that run in other processes.
 #[async_trait]
@@ -17,14 +17,14 @@ pub trait MemberConnector: Debug + Send + Sync {
     fn ingester(&self, name: &str, address: &str) -> Arc<dyn IngesterApi>;
 
     /// A client for the store-gateway of a member.
-    fn gateway(&self, member: &Member) -> Arc<dyn StoreGatewayApi>;
+    fn gateway(&self, member: &ClusterMemberRecord) -> Arc<dyn StoreGatewayApi>;
 
     /// Asks `member` which version of the cluster's member list it has. If its version is below `epoch`, it waits briefly for an update
     /// before it answers.
-    async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError>;
+    async fn wait_for_epoch(&self, member: &ClusterMemberRecord, epoch: u64) -> Result<u64, StatusError>;
 
     /// Fetches an ingester's view of the ring.
-    async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError>;
+    async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError>;
 
     /// Closes the connections to all addresses for which `is_member` is false.
     fn keep_only(&self, is_member: &dyn Fn(&str) -> bool);

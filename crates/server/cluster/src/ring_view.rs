@@ -1,6 +1,6 @@
 //! One process's view of the ingesters in the ring, in the form in which members exchange it.
 
-use flamelake_ring::{self as ring, Role};
+use flamelake_ring::{self as ring, ClusterRole};
 
 /// The name and address of an ingester.
 #[derive(Clone, Debug)]
@@ -13,20 +13,23 @@ pub struct KnownIngester {
 
 /// The ingesters in one version of the cluster's member list.
 #[derive(Clone, Debug)]
-pub struct RingView {
+pub struct VersionedIngesterList {
     /// The version of the ring, which increases with every change.
     pub epoch: u64,
     /// All ingesters, in any state.
     pub ingesters: Vec<KnownIngester>,
 }
 
-impl RingView {
+impl VersionedIngesterList {
     /// Extracts the view from a snapshot of the ring.
     pub fn from_snapshot(snapshot: &ring::RingSnapshot) -> Self {
         let ingester = |seen: &ring::MemberStatus| KnownIngester {
             name: seen.member.id.to_string(),
             address: seen.member.address.clone(),
         };
-        Self { epoch: snapshot.epoch(), ingesters: snapshot.with_role(Role::Ingester).map(ingester).collect() }
+        Self {
+            epoch: snapshot.member_list_version(),
+            ingesters: snapshot.members_with_role(ClusterRole::Ingester).map(ingester).collect(),
+        }
     }
 }

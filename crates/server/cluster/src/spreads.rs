@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_ring::IngesterSpread;
+use flamelake_ring::IngesterCountRule;
 
 /// A newly published number of ingesters for a service takes effect after this many seconds, so that all distributors have received it by
 /// then.
@@ -18,17 +18,17 @@ const PERIOD_S: i64 = 3600;
 /// A profile is spread over the number of ingesters that was valid at its timestamp, if that is within this many seconds of now. Other
 /// profiles use the current number, so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
-/// Maximum number of `IngesterSpread` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
+/// Maximum number of `IngesterCountRule` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;
 
-/// The `IngesterSpread` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during a period.
+/// The `IngesterCountRule` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during a period.
 /// All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
     /// The entries that distributors have published in etcd, each with a number of ingesters for a service. Routing uses only published
     /// entries, so that all distributors agree.
-    known: BTreeSet<IngesterSpread>,
-    own: BTreeSet<IngesterSpread>,
+    known: BTreeSet<IngesterCountRule>,
+    own: BTreeSet<IngesterCountRule>,
     /// The numbers of ingesters that this distributor needs but has not published yet, by the routing hash of the tenant and service.
     wanted: BTreeMap<u32, u32>,
 }
@@ -45,7 +45,7 @@ impl Spreads {
     /// Records that this distributor needs to spread a service over `shards` ingesters. `key` is the routing hash of the tenant and
     /// service. Returns true if the distributor must publish this number, because the published numbers are too low or expire soon.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
-        let suffices = |spread: &IngesterSpread| {
+        let suffices = |spread: &IngesterCountRule| {
             spread.shards >= shards
                 && spread.from_s < now_s + OWN_TIME_WITHIN_S
                 && spread.until_s > now_s + PERIOD_S / 2
@@ -59,14 +59,14 @@ impl Spreads {
 
     /// Updates which numbers of ingesters apply to each service. It adds the entries that all distributors have published in etcd
     /// (`in_ring`), and drops expired entries. Returns the entries that this distributor must publish.
-    pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<IngesterSpread>, now_s: i64) -> Vec<IngesterSpread> {
+    pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<IngesterCountRule>, now_s: i64) -> Vec<IngesterCountRule> {
         self.known.extend(in_ring);
         for spreads in [&mut self.known, &mut self.own] {
             spreads.retain(|spread| spread.until_s + OWN_TIME_WITHIN_S > now_s);
         }
         let from_s = now_s + LEAD_S;
         let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
-        let new = std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| IngesterSpread {
+        let new = std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| IngesterCountRule {
             key,
             shards,
             from_s,
@@ -80,8 +80,10 @@ impl Spreads {
     }
 }
 
-fn of_key(spreads: &BTreeSet<IngesterSpread>, key: u32) -> impl Iterator<Item = &IngesterSpread> {
-    spreads.range(IngesterSpread { key, ..IngesterSpread::default() }..).take_while(move |spread| spread.key == key)
+fn of_key(spreads: &BTreeSet<IngesterCountRule>, key: u32) -> impl Iterator<Item = &IngesterCountRule> {
+    spreads
+        .range(IngesterCountRule { key, ..IngesterCountRule::default() }..)
+        .take_while(move |spread| spread.key == key)
 }
 
 #[cfg(test)]

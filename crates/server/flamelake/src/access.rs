@@ -192,7 +192,7 @@ mod tests {
     }
 
     fn list_routes() -> Vec<String> {
-        let crates = flamelake_testkit::package_dir().join("../..");
+        let crates = flamelake_testkit::cargo_package_dir().join("../..");
         let mut files = Vec::new();
         let layers = std::fs::read_dir(crates).unwrap();
         for package in layers.flat_map(|layer| std::fs::read_dir(layer.unwrap().path()).unwrap()) {

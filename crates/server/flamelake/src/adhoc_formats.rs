@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use flamelake_distributor::decode_profile_file;
 use flamelake_formats::{
-    AppName, DecodeLimits, Format, IngestQueryParams, PushSeries, detect_compressed_capture, is_compressed,
+    AppName, DecodeLimits, IngestQueryParams, ProfileFileFormat, PushSeries, detect_unsupported_compressed_profile,
+    is_compressed,
 };
-use flamelake_rpc::{RequestMemory, gunzip};
-use flamelake_tenant_documents::AdHocPprof;
+use flamelake_rpc::{RequestMemoryAccount, gunzip};
+use flamelake_tenant_documents::UploadedPprofProfile;
 
 /// The samples per second assumed for the CPU events of a JFR file that states no rate. The samples are reported as nanoseconds.
 const JFR_RATE: u32 = 100;
@@ -35,8 +36,8 @@ const JSON_VALUE_BYTES: usize = 8;
 const LIMITS: DecodeLimits = DecodeLimits::with_size_limit(UNPACKED_BYTES_MAX);
 
 /// Decodes the profiles of a file. The request is charged for the memory before decoding. The error is a message for the user.
-pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
-    let memory = RequestMemory::current();
+pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, String> {
+    let memory = RequestMemoryAccount::current();
     let mut plain = file.clone();
     for _ in 0..GZIP_LAYERS_MAX {
         if plain.starts_with(&GZIP) {
@@ -44,7 +45,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         }
     }
     // Refuse a file that is still compressed. The memory for decoding is estimated from the file's size, which would be far too small.
-    if let Some(capture) = detect_compressed_capture(&plain) {
+    if let Some(capture) = detect_unsupported_compressed_profile(&plain) {
         return Err(capture.to_string());
     }
     if is_compressed(&plain) {
@@ -54,15 +55,15 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes_estimate(&plain)).min(worst_bytes);
     let take_the_rest = || memory.reserve_bytes(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.reserve_bytes(usual_bytes).map_err(|error| error.message)?;
-    let format = Format::detect(&plain).map_err(|error| error.to_string());
+    let format = ProfileFileFormat::detect(&plain).map_err(|error| error.to_string());
     // For pprof and unknown formats, reserve the worst-case memory at once. Other formats can first be tried with less memory, because
     // their converters stop at a size limit.
-    if matches!(format, Ok(Format::Pprof) | Err(_)) {
+    if matches!(format, Ok(ProfileFileFormat::Pprof) | Err(_)) {
         take_the_rest()?;
     }
     let format = format?;
-    if format == Format::Pprof {
-        return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain, is_estimated: false }]);
+    if format == ProfileFileFormat::Pprof {
+        return Ok(vec![UploadedPprofProfile { name: "adhoc".to_owned(), pprof: plain, is_estimated: false }]);
     }
     let source = IngestQueryParams {
         app: AppName::parse("adhoc")?,
@@ -72,7 +73,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         has_time: true,
         // Formats such as folded stacks do not say what their values measure. A sample rate of 0 keeps these values as counts, instead of
         // converting them to time.
-        sample_rate: if format == Format::Jfr { JFR_RATE } else { 0 },
+        sample_rate: if format == ProfileFileFormat::Jfr { JFR_RATE } else { 0 },
         spy: "unknown".to_owned(),
     };
     let read = |bytes_max| decode_profile_file(&plain, "", Some(format), &source, DecodeLimits { bytes_max, ..LIMITS });
@@ -85,7 +86,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let series_pprofs = |series: PushSeries| {
         let name = series.label("__name__").to_owned();
         let is_estimated = series.label(flamelake_model::label_name::ESTIMATED_STACKS) == "true";
-        series.profiles.into_iter().map(move |one| AdHocPprof {
+        series.profiles.into_iter().map(move |one| UploadedPprofProfile {
             name: name.clone(),
             pprof: one.content.into_pprof(),
             is_estimated,

@@ -12,7 +12,7 @@ use flamelake_api::roles::IngesterApi;
 use flamelake_api::status::v1 as status;
 use flamelake_auth::VisibleTenants;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_rpc::{HttpError, Idempotent, PortRoutes, RpcRouter};
+use flamelake_rpc::{HttpError, MethodIdempotence, PortRoutes, RpcRouter};
 use flamelake_runtime::Readiness;
 use flamelake_telemetry::{BuildInfo, Exemplars, OPEN_METRICS_CONTENT_TYPE};
 use prometheus::Registry;
@@ -86,7 +86,7 @@ fn config_rpc(config: &ConfigTexts) -> RpcRouter {
     ];
     texts.into_iter().fold(RpcRouter::new(), |router, (path, text)| {
         let data = axum::body::Bytes::from(text);
-        router.unary_without_tenant(path, Idempotent::Yes, move |_, _: status::GetConfigRequest| {
+        router.with_unary_method_without_tenant(path, MethodIdempotence::Yes, move |_, _: status::GetConfigRequest| {
             let data = data.clone();
             async move { Ok(HttpBody { content_type: YAML.to_owned(), data, extensions: Vec::new() }) }
         })
@@ -95,9 +95,9 @@ fn config_rpc(config: &ConfigTexts) -> RpcRouter {
 
 /// Serves the build information as an RPC method.
 pub(crate) fn rpc() -> RpcRouter {
-    RpcRouter::new().unary_without_tenant(
+    RpcRouter::new().with_unary_method_without_tenant(
         "/status.v1.StatusService/GetBuildInfo",
-        Idempotent::Yes,
+        MethodIdempotence::Yes,
         |_, _: status::GetBuildInfoRequest| async {
             let build = BuildInfo::current();
             let data = status::GetBuildInfoData {
@@ -124,7 +124,7 @@ fn config_routes(admin: StatusState) -> Router {
 }
 
 async fn ready(State(admin): State<StatusState>) -> Response {
-    match admin.readiness.check() {
+    match admin.readiness.check_all_conditions() {
         Ok(()) => "ready\n".into_response(),
         Err(missing) => {
             (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {}\n", missing.join(", "))).into_response()
@@ -145,7 +145,7 @@ async fn metrics(
 }
 
 fn encode_metrics(admin: &StatusState, visible: &VisibleTenants, headers: &HeaderMap) -> Result<Response, HttpError> {
-    let text = flamelake_telemetry::encode_with_hidden_tenants(&admin.registry, &|tenant| visible.includes(tenant))
+    let text = flamelake_telemetry::encode_metrics_hiding_tenants(&admin.registry, &|tenant| visible.includes(tenant))
         .map_err(|error| StatusError::internal(error.to_string()))?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     if accepted.contains("application/openmetrics-text") && !admin.exemplars.is_empty() {

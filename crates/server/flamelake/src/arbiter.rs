@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
-use flamelake_object_storage::{ArbiterError, Bucket, BucketDeps, CreateArbiter, VERSIONING_WARNING};
-use flamelake_ring::EtcdNameRegistry;
+use flamelake_object_storage::{
+    BUCKET_VERSIONING_WARNING, Bucket, BucketClockAndMetricsRegistry, PutIfAbsentArbiter, PutIfAbsentArbiterError,
+};
+use flamelake_ring::EtcdNameClaimRegistry;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 use prometheus::Registry;
@@ -27,13 +29,13 @@ pub(crate) fn open_bucket(
     clock: &SharedClock,
     registry: &Registry,
 ) -> anyhow::Result<Bucket> {
-    let bucket = Bucket::open(&settings.storage, BucketDeps::new(Arc::clone(clock), registry))?;
+    let bucket = Bucket::open(&settings.storage, BucketClockAndMetricsRegistry::new(Arc::clone(clock), registry))?;
     check(settings)?;
     if settings.journal.arbiter.is_empty() {
         return Ok(bucket);
     }
-    let names = EtcdNameRegistry::new(&settings.ring, Arc::clone(clock))?;
-    Ok(bucket.with_arbiter(Arc::new(EtcdArbiter(names))))
+    let names = EtcdNameClaimRegistry::new(&settings.ring, Arc::clone(clock))?;
+    Ok(bucket.with_put_if_absent_arbiter(Arc::new(EtcdArbiter(names))))
 }
 
 /// Refuses a `log.arbiter` that cannot work.
@@ -119,8 +121,8 @@ async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
     if !version_id_implies_versioning(settings) {
         return;
     }
-    match bucket.keeps_versions().await {
-        Ok(true) => warn!("{VERSIONING_WARNING}"),
+    match bucket.keeps_old_object_versions().await {
+        Ok(true) => warn!("{BUCKET_VERSIONING_WARNING}"),
         Ok(false) => {}
         Err(error) => {
             warn!(
@@ -138,19 +140,19 @@ pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
 }
 
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNameRegistry);
+struct EtcdArbiter(EtcdNameClaimRegistry);
 
 #[async_trait]
-impl CreateArbiter for EtcdArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
-        Ok(self.0.claim_name(name, holder).await?)
+impl PutIfAbsentArbiter for EtcdArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
+        Ok(self.0.claim_name_and_return_winner(name, holder).await?)
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError> {
-        Ok(self.0.release(name, holder).await?)
+    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
+        Ok(self.0.release_name(name, holder).await?)
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError> {
-        Ok(self.0.list().await?)
+    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
+        Ok(self.0.list_names_and_claimants().await?)
     }
 }

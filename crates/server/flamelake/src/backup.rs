@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use flamelake_backup::{
-    BackupRequest, DataLocation, ProgressCounters, ProgressEvent, ProgressReporter, RestoreCounts, RestoreRequest,
-    SnapshotSummary, format_timestamp, list_snapshots,
+    BackupRequest, DataLocation, ProgressCounters, ProgressEvent, ProgressReporter, RestoreRequest,
+    RestoredProfileCounts, SnapshotSummary, format_timestamp, list_snapshots,
 };
-use flamelake_cli::terminal::{print, print_to_stderr};
+use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
 use flamelake_journal::{FileLogStore, JournalMetrics, LogStore, ObjectLogStore, log_folder};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, backup_status};
-use flamelake_ring::{KeyChange, open_member_store};
+use flamelake_ring::{MemberStoreKeyChange, open_member_store};
 use flamelake_runtime::clock::SystemClock;
 use indicatif::{HumanBytes, ProgressBar};
 use prometheus::Registry;
@@ -42,7 +42,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
     let progress = ProgressCounters::default();
     let bar = ProgressBar::new_spinner();
     // Ignore write errors, so that the copy continues if standard output is closed.
-    let listener = |event: ProgressEvent| drop(bar.suspend(|| print(&describe(event))));
+    let listener = |event: ProgressEvent| drop(bar.suspend(|| print_to_stdout(&describe(event))));
     let report = ProgressReporter { progress: &progress, listener: &listener };
     let work = async {
         match action {
@@ -51,7 +51,11 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 let report =
                     ProgressReporter { listener: &|event| print_to_stderr(describe(event).trim_end()), ..report };
                 let snapshots = list_snapshots(&place, &Vec::from_iter(tenants), report).await?;
-                print(&if is_json { format!("{:#}\n", serde_json::json!(snapshots)) } else { tabulate(&snapshots) })?;
+                print_to_stdout(&if is_json {
+                    format!("{:#}\n", serde_json::json!(snapshots))
+                } else {
+                    tabulate(&snapshots)
+                })?;
                 Ok(None)
             }
             Action::Backup(flags) => {
@@ -76,7 +80,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                     evidence_of_use,
                     report,
                 };
-                let RestoreCounts { expected, found } = restore.run().await?;
+                let RestoredProfileCounts { expected, found } = restore.run().await?;
                 anyhow::Ok(Some(format!("restored and verified. Profiles expected: {expected}, found: {found}")))
             }
         }
@@ -89,7 +93,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
     let Some(what) = outcome? else { return Ok(()) };
     let [objects, bytes, removed] =
         [&progress.objects, &progress.bytes, &progress.removed].map(|count| count.load(Ordering::Relaxed));
-    print(&format!("{what}. Objects copied: {objects} ({}), removed: {removed}\n", HumanBytes(bytes)))
+    print_to_stdout(&format!("{what}. Objects copied: {objects} ({}), removed: {removed}\n", HumanBytes(bytes)))
 }
 
 /// Takes a snapshot, and records the outcome for each tenant in the storage. Fails if any tenant has failed.
@@ -188,7 +192,7 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         .map(|(folder, is_here)| ("the server".to_owned(), folder, is_here))
         .collect::<Vec<_>>();
     for change in ring_keys(settings).await? {
-        if let KeyChange::Member(id, Some(member)) = change
+        if let MemberStoreKeyChange::Member(id, Some(member)) = change
             && let Some(folder) = log_folder(member.value.log_url.as_deref().unwrap_or_default())?
         {
             disks.push((format!("ingester {id}"), folder.to_owned(), folder.join(id.as_str()).is_dir()));
@@ -202,7 +206,7 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
             folders.push(folder);
         } else {
             let folder = folder.display();
-            print(&describe(ProgressEvent::Note(format!(
+            print_to_stdout(&describe(ProgressEvent::Note(format!(
                 "the write-ahead log of {owner} is in {folder} on another disk: profiles that are not in blocks yet are left out"
             ))))?;
         }
@@ -211,19 +215,19 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         ObjectLogStore::new(bucket.clone(), settings.journal.tombstone_keep, Arc::clone(&clock), metrics.clone());
     let mut logs: Vec<Arc<dyn LogStore>> = vec![Arc::new(in_bucket)];
     for folder in folders.into_iter().map(|folder| folder.canonicalize().unwrap_or(folder)).collect::<BTreeSet<_>>() {
-        logs.push(Arc::new(FileLogStore::open_to_read(&folder, Arc::clone(&clock), metrics.clone())));
+        logs.push(Arc::new(FileLogStore::open_read_only(&folder, Arc::clone(&clock), metrics.clone())));
     }
     Ok(logs)
 }
 
 /// Lists the ring's entries in etcd. If etcd is unreachable, prints a note and returns no entries, so that backups and restores still work.
-async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<KeyChange>> {
+async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<MemberStoreKeyChange>> {
     match open_member_store(&settings.ring, &SystemClock::shared())?.list().await {
         Ok(listing) => Ok(listing.keys),
-        Err(error) => {
-            print(&describe(ProgressEvent::Note(format!("cannot read the members of the cluster from etcd: {error}"))))
-                .map(|()| Vec::new())
-        }
+        Err(error) => print_to_stdout(&describe(ProgressEvent::Note(format!(
+            "cannot read the members of the cluster from etcd: {error}"
+        ))))
+        .map(|()| Vec::new()),
     }
 }
 
@@ -236,7 +240,7 @@ async fn exclude_servers(
     bucket: &Bucket,
 ) -> anyhow::Result<Result<Option<FileLogStore>, String>> {
     for change in ring_keys(settings).await? {
-        if let KeyChange::Alive(id, Some(_)) = change {
+        if let MemberStoreKeyChange::Alive(id, Some(_)) = change {
             return Ok(Err(format!("the cluster member {id} is still running and uses this storage")));
         }
     }
@@ -278,7 +282,7 @@ async fn show(progress: &ProgressCounters, bar: &ProgressBar) -> std::convert::I
         if is_terminal {
             bar.set_message(text);
         } else {
-            let _ = print(&format!("{text}\n"));
+            let _ = print_to_stdout(&format!("{text}\n"));
         }
     }
 }

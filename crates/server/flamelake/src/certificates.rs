@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flamelake_rpc::tls::{CertificateKind, CertificateValidity, ListenTls, PeerTls};
-use flamelake_runtime::metrics::{Metric as _, export};
+use flamelake_rpc::tls::{CertificateKind, CertificateValidity, ListenerTlsAcceptor, PeerTlsConnector};
+use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Registry};
@@ -18,8 +18,8 @@ type Validities = Vec<(CertificateKind, CertificateValidity)>;
 struct Certificates {
     /// The TLS state of each port, with the value that its metrics have in the label `file`, such as `tls-http`.
     /// `flamelake_reloaded_file_good` uses the same values.
-    ports: Vec<(&'static str, Arc<ListenTls>)>,
-    peers: Option<Arc<PeerTls>>,
+    ports: Vec<(&'static str, Arc<ListenerTlsAcceptor>)>,
+    peers: Option<Arc<PeerTlsConnector>>,
     /// The validity periods of the certificates that are read only at startup, each with its value of the metric label `file`.
     fixed: Vec<(&'static str, Validities)>,
     start: IntGaugeVec,
@@ -44,7 +44,7 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
             &["file", "use"],
         ),
     };
-    export(registry, Box::new(certificates));
+    register_metrics_collector(registry, Box::new(certificates));
 }
 
 /// Reads the certificates for etcd, the bucket and the sign-on provider. Errors are ignored here, because the client that uses a file
@@ -66,8 +66,8 @@ fn read_startup_files(settings: &ServerSettings) -> Vec<(&'static str, Validitie
 
 impl Certificates {
     fn current(&self) -> Vec<(&'static str, Validities)> {
-        let ports = self.ports.iter().map(|(name, port)| (*name, port.validity()));
-        let peers = self.peers.iter().map(|peers| ("tls-peers", peers.validity()));
+        let ports = self.ports.iter().map(|(name, port)| (*name, port.certificate_validity_periods()));
+        let peers = self.peers.iter().map(|peers| ("tls-peers", peers.certificate_validity_periods()));
         ports.chain(peers).chain(self.fixed.iter().cloned()).collect()
     }
 }

@@ -10,13 +10,13 @@ use anyhow::{bail, ensure};
 use flamelake_auth::TokensFile;
 use flamelake_catalog::CATALOG_FORMAT_MAX;
 use flamelake_config::{
-    ByteSize, ConfiguredValues, Limits, RETENTION_PLAUSIBLE_MIN, Section as _, TenantLimits, format_duration,
-    parse_duration,
+    ByteSize, ConfigSection as _, ConfiguredValues, Limits, SHORTEST_PLAUSIBLE_RETENTION_PERIOD, TenantLimits,
+    format_duration, parse_duration,
 };
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
-use flamelake_ring::{EtcdNameRegistry, Role};
-use flamelake_rpc::tls::ListenTlsFiles;
+use flamelake_ring::{ClusterRole, EtcdNameClaimRegistry};
+use flamelake_rpc::tls::ListenerTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
@@ -93,7 +93,7 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
     membership::check(settings)?;
     check_internal_port(settings)?;
     check_clients(settings)?;
-    settings.sign_on.check(!settings.auth_tokens_file.is_empty())?;
+    settings.sign_on.validate(!settings.auth_tokens_file.is_empty())?;
     Tls::open(settings)?;
     AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
     PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?;
@@ -115,10 +115,10 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
 fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     let clock = SystemClock::shared();
     if settings.has_peers() {
-        EtcdNameRegistry::new(&settings.ring, Arc::clone(&clock))?;
+        EtcdNameClaimRegistry::new(&settings.ring, Arc::clone(&clock))?;
     }
     // The Helm chart gives all roles the same configuration file, but gives the secrets for these services only to queriers.
-    if Roles::parse(&settings.target, settings.has_peers())?.has(Role::Querier) {
+    if Roles::parse(&settings.target, settings.has_peers())?.has(ClusterRole::Querier) {
         SourceCodeService::new(&settings.vcs, SourceCodeServiceDeps { clock, registry: Registry::new() })?;
         flamelake_findings::FindingsService::validate_config(&settings.findings)?;
         if settings.recording_rules.enabled {
@@ -132,7 +132,7 @@ fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow:
     let mut warnings = Vec::new();
     for (spec, text) in ServerSettings::keys().iter().zip(settings.texts()) {
         let key = spec.key;
-        let origin = values.origin(spec.key);
+        let origin = values.describe_where_key_was_set(spec.key);
         if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
             bail!("{key} is 0 in {origin}, but must not be 0: set a value above 0, or leave the key out");
         }
@@ -164,7 +164,7 @@ fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow:
 
 fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
     let retention = limits.retention_period;
-    (!retention.is_zero() && retention < RETENTION_PLAUSIBLE_MIN).then(|| {
+    (!retention.is_zero() && retention < SHORTEST_PLAUSIBLE_RETENTION_PERIOD).then(|| {
         format!(
             "{name} is {}, which is less than an hour, and older profiles are deleted: `m` means minutes, so write months in days, such as 180d",
             format_duration(retention)
@@ -176,10 +176,10 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
     // Refuse an unquoted folder name that YAML reads as a number, such as `1.10`. Earlier Flamelake releases stored the data in `1.1` in
     // that case. Using `1.10` now would silently switch an existing installation to an empty folder.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
-        if let Some((written, number)) = values.written_and_numeric_forms(key) {
+        if let Some((written, number)) = values.value_as_written_and_as_yaml_number(key) {
             bail!(
                 "{key} is {written} in {}, which YAML reads as {number}: put the name that you mean in quotes",
-                values.origin(key)
+                values.describe_where_key_was_set(key)
             );
         }
     }
@@ -199,7 +199,8 @@ fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
 
 /// The internal port serves every tenant. If the public port requires tokens, the internal port must therefore require client certificates.
 fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
-    let is_mutual = ListenTlsFiles::for_internal_port(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
+    let is_mutual = ListenerTlsFiles::for_internal_port(&settings.grpc_tls)?
+        .is_some_and(|files| files.requires_client_certificate());
     let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
     ensure!(
         !is_open || settings.peers.allow_insecure,
@@ -212,7 +213,7 @@ fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_config::Flags;
+    use flamelake_config::CommandLineFlags;
 
     use super::*;
 
@@ -223,7 +224,9 @@ mod tests {
         assert!(keys.len() > 30, "{keys:?}");
         for key in keys {
             let mut values = ConfiguredValues::new(ServerSettings::keys());
-            values.add_flags(Flags::parse(&[format!("--{key}=0")], &ServerSettings::keys()).unwrap()).unwrap();
+            values
+                .add_flags(CommandLineFlags::parse(&[format!("--{key}=0")], &ServerSettings::keys()).unwrap())
+                .unwrap();
             let checked = check_settings(&ServerSettings::load(&mut values).unwrap(), &values);
             assert!(checked.as_ref().is_ok_and(Vec::is_empty), "{key}: {checked:?}");
         }

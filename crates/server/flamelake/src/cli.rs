@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
-use flamelake_cli::sql::USAGE as USAGE_OF_SQL;
-use flamelake_cli::terminal::print;
-use flamelake_cli::{CliCommand, ExitError};
+use flamelake_cli::sql::SQL_COMMAND_HELP as USAGE_OF_SQL;
+use flamelake_cli::terminal::print_to_stdout;
+use flamelake_cli::{CliCommand, ErrorWithExitCode};
 use flamelake_config::{
-    ConfigError, ConfiguredValues, EnvVariables, Flags, KeysToShow, Section, find_most_similar, render_markdown,
-    render_yaml,
+    CommandLineFlags, ConfigError, ConfigSection, ConfiguredValues, EnvVariableSource, KeysToShow, find_most_similar,
+    render_config_as_yaml, render_config_reference_markdown,
 };
 use flamelake_telemetry::BuildInfo;
 
@@ -37,14 +37,14 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     let is_offline = word == Some("sql")
         || (word == Some("admin") && arguments.get(1).is_none_or(|next| !CliCommand::is_admin_command(next)));
     if let Some(word) = word.filter(|_| !is_offline) {
-        let mut known = CliCommand::names();
+        let mut known = CliCommand::list_command_names();
         known.extend(["sql", "help"].map(str::to_owned));
         if !known.iter().any(|known| known == word) {
             let swapped =
                 || known.iter().find(|known| sorted_letters(known) == sorted_letters(word)).map(String::as_str);
             let near = find_most_similar(word, known.iter().map(String::as_str)).or_else(swapped);
             let near = near.map(|near| format!("; did you mean {near}?"));
-            bail!(ExitError::Usage(format!(
+            bail!(ErrorWithExitCode::Usage(format!(
                 "no such command: {word}{}",
                 near.as_deref().unwrap_or("; see flamelake --help")
             )));
@@ -57,31 +57,31 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
             || flags.iter().any(|flag| matches!(flag.as_str(), "--help" | "-help" | "-h"));
         if asks_for_help {
             words.retain(|word| *word != "help");
-            return print(&offline::usage(&words));
+            return print_to_stdout(&offline::usage(&words));
         }
-        return run_admin(&words, Flags::parse(flags, &ServerSettings::keys())?);
+        return run_admin(&words, CommandLineFlags::parse(flags, &ServerSettings::keys())?);
     }
     if arguments.first().is_some_and(|first| first == "sql") {
-        let sql = Sql::parse(&arguments[1..]).map_err(|error| ExitError::usage_error(format!("{error:#}")))?;
-        let Some(sql) = sql else { return print(USAGE_OF_SQL) };
+        let sql = Sql::parse(&arguments[1..]).map_err(|error| ErrorWithExitCode::usage_error(format!("{error:#}")))?;
+        let Some(sql) = sql else { return print_to_stdout(USAGE_OF_SQL) };
         let (settings, _) = load(sql.flags()?)?;
         return runtime(1)?.block_on(sql.run(&settings));
     }
-    let mut flags = Flags::parse(arguments, &ServerSettings::keys())?;
-    if flags.take("help").or_else(|| flags.take("h")).is_some() {
-        return print(help::USAGE);
+    let mut flags = CommandLineFlags::parse(arguments, &ServerSettings::keys())?;
+    if flags.take_flag_value("help").or_else(|| flags.take_flag_value("h")).is_some() {
+        return print_to_stdout(help::USAGE);
     }
-    if flags.take("help-all").is_some() {
-        return print(&help::all());
+    if flags.take_flag_value("help-all").is_some() {
+        return print_to_stdout(&help::all());
     }
-    if flags.take("version").is_some() {
-        return print(&format!("flamelake {}\n", BuildInfo::current()));
+    if flags.take_flag_value("version").is_some() {
+        return print_to_stdout(&format!("flamelake {}\n", BuildInfo::current()));
     }
-    if flags.take("config.docs").is_some() {
-        return print(&render_markdown(&ServerSettings::keys()));
+    if flags.take_flag_value("config.docs").is_some() {
+        return print_to_stdout(&render_config_reference_markdown(&ServerSettings::keys()));
     }
-    let show_only = flags.take("config.show").is_some();
-    let check_only = flags.take("config.check");
+    let show_only = flags.take_flag_value("config.show").is_some();
+    let check_only = flags.take_flag_value("config.check");
     if let Some(file) = check_only.as_ref().filter(|value| value.contains(['.', '/'])) {
         anyhow::bail!("--config.check takes no file: write --config.file={file} --config.check");
     }
@@ -89,13 +89,13 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if show_only {
         memory::derive(&mut settings, &values);
         crate::retention_size::derive(&mut settings, &values);
-        return print(&render_yaml(&settings, &values, KeysToShow::All));
+        return print_to_stdout(&render_config_as_yaml(&settings, &values, KeysToShow::All));
     }
     if check_only.is_some() {
         for warning in runtime(1)?.block_on(async { check::check_settings(&settings, &values) })? {
-            print(&format!("warning: {warning}\n"))?;
+            print_to_stdout(&format!("warning: {warning}\n"))?;
         }
-        return print("the configuration is valid\n");
+        return print_to_stdout("the configuration is valid\n");
     }
     let has_json_logs = settings.telemetry.has_json_logs();
     runtime(0)?.block_on(server::run(settings, &values)).map_err(|error| {
@@ -108,7 +108,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     })
 }
 
-fn run_admin(words: &[&str], mut flags: Flags) -> anyhow::Result<()> {
+fn run_admin(words: &[&str], mut flags: CommandLineFlags) -> anyhow::Result<()> {
     let Some(command) = backup::Command::take(words, &mut flags)? else {
         return runtime(1)?.block_on(offline::run(words, &load(flags)?.0));
     };
@@ -127,12 +127,12 @@ impl std::fmt::Display for AlreadyLogged {
     }
 }
 
-fn load(mut flags: Flags) -> Result<(ServerSettings, ConfiguredValues), ConfigError> {
+fn load(mut flags: CommandLineFlags) -> Result<(ServerSettings, ConfiguredValues), ConfigError> {
     let mut values = ConfiguredValues::new(ServerSettings::keys());
     // This flag is accepted for compatibility and has no effect, because variables are always expanded.
-    let _ = flags.take("config.expand-env");
-    if let Some(file) = flags.take("config.file") {
-        values.add_file(&PathBuf::from(file), &EnvVariables::Process)?;
+    let _ = flags.take_flag_value("config.expand-env");
+    if let Some(file) = flags.take_flag_value("config.file") {
+        values.add_file(&PathBuf::from(file), &EnvVariableSource::Process)?;
     }
     values.add_flags(flags)?;
     Ok((ServerSettings::load(&mut values)?, values))

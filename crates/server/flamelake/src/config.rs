@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flamelake_auth::SignOnConfig;
-use flamelake_config::{ByteSize, KeywordValue};
-use flamelake_rpc::Tenancy;
+use flamelake_config::{ByteSize, CaseInsensitiveKeyword};
+use flamelake_rpc::TenancyMode;
 
 pub(crate) use self::self_profiling::SelfProfilingConfig;
 
@@ -17,7 +17,7 @@ flamelake_config::section! {
         /// Roles of this process, separated by commas: `all`, `distributor`, `ingester`, `store-gateway`, `querier`, `compactor`, or the
         /// groups `write` (distributor, ingester), `read` (querier) and `backend` (store-gateway, compactor). Anything other than all roles
         /// requires `ring.etcd.endpoints`.
-        "target" => pub target: KeywordValue = "all".into(),
+        "target" => pub target: CaseInsensitiveKeyword = "all".into(),
         /// Address of the public port, which serves Connect, gRPC, gRPC-Web and HTTP. Empty: all interfaces.
         "server.http-listen-address" => pub http_listen_address: String = String::new(),
         /// Number of the public port.
@@ -130,7 +130,7 @@ impl ServerSettings {
     }
 
     /// Whether requests name their tenant.
-    pub(crate) fn tenancy(&self) -> Tenancy {
-        if self.multitenancy_enabled { Tenancy::Multi } else { Tenancy::Single }
+    pub(crate) fn tenancy(&self) -> TenancyMode {
+        if self.multitenancy_enabled { TenancyMode::Multi } else { TenancyMode::Single }
     }
 }

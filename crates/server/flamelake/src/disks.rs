@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use flamelake_runtime::metrics::{Metric as _, export};
+use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, Registry};
@@ -33,7 +33,7 @@ pub(crate) fn register(settings: &ServerSettings, registry: &Registry) {
             "Size of the disk of a folder, by what the folder contains (blocks, log, cache).",
         ),
     };
-    export(registry, Box::new(disks));
+    register_metrics_collector(registry, Box::new(disks));
 }
 
 /// Returns the folders in use. The folder of blocks comes first, because the log may be inside it.

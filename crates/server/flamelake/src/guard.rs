@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_auth::{AccessGuard, OperatorPolicy, SignOn};
+use flamelake_auth::{AccessGuard, OperatorAccessPolicy, SignOn};
 use flamelake_rpc::PortRoutes;
 
 use crate::access::access;
@@ -24,14 +24,15 @@ pub(crate) fn open(
         reloader.watch_tokens(tokens);
     }
     let sign_on = SignOn::new(&settings.sign_on, tokens.as_ref(), clock)?;
-    let operators = if settings.auth_open_admin { OperatorPolicy::Everybody } else { OperatorPolicy::Local };
+    let operators =
+        if settings.auth_open_admin { OperatorAccessPolicy::Everybody } else { OperatorAccessPolicy::Local };
     let guard = match tokens {
         Some(tokens) => AccessGuard::new(tokens, access, registry),
         None => AccessGuard::without_tokens(operators, access, registry),
     };
     let guard = guard
-        .with_access_directory(Arc::clone(&system.directory) as _)
-        .with_sign_on(sign_on.as_ref().map(SignOn::sealer));
+        .with_tenant_and_token_directory(Arc::clone(&system.directory) as _)
+        .with_sign_on(sign_on.as_ref().map(SignOn::session_cipher));
     let public =
         sign_on.map_or_else(PortRoutes::new, |sign_on| PortRoutes::new().with_http_routes(sign_on::routes(sign_on)));
     Ok((guard, Contribution { public, ..Contribution::default() }))

@@ -1,6 +1,6 @@
 //! The texts of `flamelake --help` and `flamelake --help-all`.
 
-use flamelake_config::{Section as _, render_help};
+use flamelake_config::{ConfigSection as _, render_config_help};
 
 use crate::config::ServerSettings;
 
@@ -43,7 +43,7 @@ You can write every key as a flag, with one or two dashes, or in the YAML file, 
 
 /// The short help, followed by the server's flags and every configuration key.
 pub(crate) fn all() -> String {
-    format!("{USAGE}{SERVER}\n{}", render_help(&ServerSettings::keys(), 110))
+    format!("{USAGE}{SERVER}\n{}", render_config_help(&ServerSettings::keys(), 110))
 }
 
 #[cfg(test)]
@@ -63,7 +63,7 @@ mod tests {
     fn help_names_every_command() {
         let words: Vec<&str> = USAGE.split([' ', ',', '\n']).collect();
         let hidden = ["complete"];
-        for command in CliCommand::names().iter().filter(|command| !hidden.contains(&command.as_str())) {
+        for command in CliCommand::list_command_names().iter().filter(|command| !hidden.contains(&command.as_str())) {
             assert!(words.contains(&command.as_str()), "{command}");
         }
     }

@@ -64,9 +64,9 @@ fn routes(control: IngesterControl) -> Router {
 async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     let ingester = control.ingester()?;
     info!("shutdown of the ingester was requested");
-    control.readiness.set("ingester", false);
+    control.readiness.set_condition("ingester", false);
     control.cluster.stop_accepting_work().await;
-    let finished = control.cluster.leave_ring(Some(ingester), Duration::ZERO).await;
+    let finished = control.cluster.leave_ring_and_report_success(Some(ingester), Duration::ZERO).await;
     if !finished {
         let message = "some profiles could not be written to blocks, but remain in the write-ahead log: check the server logs, and try again";
         return Err(StatusError::unavailable(message).into());
@@ -76,19 +76,19 @@ async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, Ht
 
 async fn prepared(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    Ok(Json(ShutdownStatus { prepared: control.cluster.leaves_at_stop() }).into_response())
+    Ok(Json(ShutdownStatus { prepared: control.cluster.should_leave_ring_at_shutdown() }).into_response())
 }
 
 /// Makes the next SIGTERM commit everything, regardless of `ring.unregister-on-shutdown` and of where the log is stored.
 async fn prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    control.cluster.set_leaves_at_stop(true);
+    control.cluster.set_should_leave_ring_at_shutdown(true);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn cancel_prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    control.cluster.set_leaves_at_stop(false);
+    control.cluster.set_should_leave_ring_at_shutdown(false);
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -100,12 +100,16 @@ async fn read_only_since(State(control): State<IngesterControl>) -> Result<Respo
 /// Stops new pushes to the ingester, which still answers queries.
 async fn make_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    Ok(timestamp_response(control.cluster.set_read_only(true).await.map_err(|error| StatusError::from_coded(&error))?))
+    Ok(timestamp_response(
+        control.cluster.set_read_only(true).await.map_err(|error| StatusError::from_error_with_code(&error))?,
+    ))
 }
 
 async fn clear_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    Ok(timestamp_response(control.cluster.set_read_only(false).await.map_err(|error| StatusError::from_coded(&error))?))
+    Ok(timestamp_response(
+        control.cluster.set_read_only(false).await.map_err(|error| StatusError::from_error_with_code(&error))?,
+    ))
 }
 
 fn timestamp_response(ms: Option<i64>) -> Response {

@@ -3,8 +3,8 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use flamelake_config::{ByteSize, FromText as _, KeySpec, Limits, Section as _, TenantLimits};
-use flamelake_runtime::metrics::{Metric as _, export};
+use flamelake_config::{ByteSize, ConfigKeySpec, ConfigSection as _, ConfigValueType as _, Limits, TenantLimits};
+use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, Registry};
@@ -30,7 +30,7 @@ pub(crate) fn register(limits: &Arc<TenantLimits>, registry: &Registry) {
             &["limit_name", "tenant"],
         ),
     };
-    export(registry, Box::new(gauges));
+    register_metrics_collector(registry, Box::new(gauges));
 }
 
 /// Returns the name and the value of each numeric limit.
@@ -41,7 +41,7 @@ fn numeric_limits(limits: &Limits) -> Vec<(&'static str, f64)> {
         ByteSize::KIND => ByteSize::from_text(text).map(|size| size.0 as f64),
         _ => text.parse().ok(),
     };
-    static KEYS: LazyLock<Vec<KeySpec>> = LazyLock::new(Limits::keys);
+    static KEYS: LazyLock<Vec<ConfigKeySpec>> = LazyLock::new(Limits::keys);
     let named = KEYS.iter().zip(limits.texts());
     named.filter_map(|(spec, text)| Some((spec.field, number(spec.kind, &text)?))).collect()
 }
@@ -88,7 +88,7 @@ mod tests {
         let retention = r#"flamelake_limits_overrides{limit_name="retention_period",tenant="a"} 3600"#;
         assert_eq!(shown(), [default, rate, retention]);
         std::fs::write(file.path(), "overrides: {}").unwrap();
-        limits.reload().unwrap();
+        limits.reload_and_report_if_changed().unwrap();
         assert_eq!(shown(), [default]);
     }
 }

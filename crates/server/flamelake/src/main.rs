@@ -43,7 +43,7 @@ mod server_for_files;
 
 use std::process::ExitCode;
 
-use flamelake_cli::{ExitError, terminal};
+use flamelake_cli::{ErrorWithExitCode, terminal};
 use flamelake_telemetry::BuildInfo;
 
 /// jemalloc was chosen after profiling long-running processes: it returns freed memory, and does not fragment with many threads.
@@ -59,7 +59,7 @@ fn main() -> ExitCode {
             if !error.is::<cli::AlreadyLogged>() {
                 terminal::print_error(&error);
             }
-            ExitError::exit_code_of(&error)
+            ErrorWithExitCode::exit_code_of(&error)
         }
     }
 }

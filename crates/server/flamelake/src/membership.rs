@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, GrpcMemberConnector};
-use flamelake_ring::{MemberId, MemberIdentity, Ring, RingConfig, RingDeps, Role};
+use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
 use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
 use ulid::Ulid;
@@ -35,10 +35,10 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         zone: settings.ring.instance_zone.clone(),
         // A mark is a catalog entry which tells queriers that this ingester holds rows of a tenant. An ingester with its log on a disk
         // writes none. It must accept pushes while the bucket is down, and could not write a mark then.
-        opens_marks: roles.has(Role::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
+        opens_marks: roles.has(ClusterRole::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
         storage_format: Some(settings.catalog.format_max),
         reads_format: Some(flamelake_catalog::CATALOG_FORMAT_MAX),
-        log_url: roles.has(Role::Ingester).then_some(log_url),
+        log_url: roles.has(ClusterRole::Ingester).then_some(log_url),
     };
     let deps = RingDeps { clock: SharedClock::clone(clock), registry: registry.clone() };
     let ring = Ring::open(settings.ring.clone(), deps).await?;

@@ -5,7 +5,7 @@
 //! the process as a whole is close to the budget.
 
 use flamelake_config::{ByteSize, ConfiguredValues};
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 use flamelake_runtime::memory::{MemoryPressure, available_bytes};
 
 use crate::config::ServerSettings;
@@ -83,9 +83,14 @@ const WITHIN_OTHERS: [DerivedLimit; 7] = [
     // Allow one concurrent query per 32 MiB of memory, because each holds its partial results. Block reads are limited likewise, because
     // each holds some pages of its block.
     count("querier.max-concurrent", 32 << 20, 32, |to, max| to.querier.max_concurrent = max as usize),
-    count("store-gateway.blocks-concurrent-max", flamelake_store_gateway::BLOCK_READ_BYTES, 16, |to, max| {
-        to.store_gateway.blocks_concurrent_max = max as usize;
-    }),
+    count(
+        "store-gateway.blocks-concurrent-max",
+        flamelake_store_gateway::MEMORY_PER_BLOCK_READ_BYTES,
+        16,
+        |to, max| {
+            to.store_gateway.blocks_concurrent_max = max as usize;
+        },
+    ),
 ];
 
 const fn bytes(key: &'static str, parts: [u64; 2], at_most: u64, set: fn(&mut ServerSettings, u64)) -> DerivedLimit {
@@ -115,15 +120,16 @@ impl Share {
 
 /// Returns the share of the memory for `catalog.cache-bytes-max`. It is larger if the compactor or the store-gateway does not run in this
 /// process, because their memory is then free.
-fn catalog_share(runs: impl Fn(Role) -> bool) -> Share {
-    let elsewhere = [Role::Compactor, Role::StoreGateway].into_iter().filter(|role| !runs(*role)).count() as u64;
+fn catalog_share(runs: impl Fn(ClusterRole) -> bool) -> Share {
+    let elsewhere =
+        [ClusterRole::Compactor, ClusterRole::StoreGateway].into_iter().filter(|role| !runs(*role)).count() as u64;
     Share::Bytes([2 + 6 * elsewhere; 2], 2 << 30)
 }
 
 /// Returns the fraction of `memory.limit` for `querier.cache-bytes-max`. It is larger if the process runs no ingester, store-gateway or
 /// compactor.
-fn querier_share(runs: impl Fn(Role) -> bool) -> Share {
-    let is_alone = ![Role::Ingester, Role::StoreGateway, Role::Compactor].into_iter().any(runs);
+fn querier_share(runs: impl Fn(ClusterRole) -> bool) -> Share {
+    let is_alone = ![ClusterRole::Ingester, ClusterRole::StoreGateway, ClusterRole::Compactor].into_iter().any(runs);
     Share::Bytes([if is_alone { 16 } else { 4 }; 2], 1 << 30)
 }
 
@@ -144,23 +150,23 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
     flamelake_runtime::memory::set_memory_limit_bytes(limit);
     // A process without an ingester has more memory for its other roles. Ignore an invalid `target` here, because another check refuses it.
     let roles = Roles::parse(&settings.target, true);
-    let runs = |role: Role| roles.as_ref().is_ok_and(|roles| roles.has(role));
-    let has_ingester = runs(Role::Ingester);
-    if !values.is_given("catalog.cache-bytes-max") {
+    let runs = |role: ClusterRole| roles.as_ref().is_ok_and(|roles| roles.has(role));
+    let has_ingester = runs(ClusterRole::Ingester);
+    if !values.is_explicitly_set("catalog.cache-bytes-max") {
         settings.catalog.cache_bytes_max = ByteSize(catalog_share(runs).of(limit, has_ingester));
     }
-    if !values.is_given("querier.cache-bytes-max") {
+    if !values.is_explicitly_set("querier.cache-bytes-max") {
         settings.querier.cache_bytes_max = ByteSize(querier_share(runs).of(limit, has_ingester));
     }
     // Without multitenancy, disable the ingestion rate limit by default, because it only protects tenants from each other. The memory
     // limits for requests and recent rows still protect the server.
-    if !settings.multitenancy_enabled && !values.is_given("distributor.ingestion-rate-limit-mb") {
+    if !settings.multitenancy_enabled && !values.is_explicitly_set("distributor.ingestion-rate-limit-mb") {
         settings.limits.ingestion_rate_mb = 0.0;
     }
     for bound in SHARES.iter().chain(&WITHIN_OTHERS) {
         // For compatibility, `ingester.head-bytes-max=0` also selects the derived value.
         let is_head = bound.key == "ingester.head-bytes-max" && settings.ingester.head_bytes_max.0 == 0;
-        if is_head || !values.is_given(bound.key) {
+        if is_head || !values.is_explicitly_set(bound.key) {
             (bound.set)(settings, bound.share.of(limit, has_ingester));
         }
     }
@@ -176,7 +182,7 @@ pub(crate) fn pressure(settings: &ServerSettings) -> MemoryPressure {
 fn table() -> String {
     use std::fmt::Write as _;
 
-    use flamelake_config::Section as _;
+    use flamelake_config::ConfigSection as _;
 
     let examples = [256_u64 << 20, 512 << 20, 1 << 30, 4 << 30, 16 << 30];
     let heads: Vec<String> = examples.iter().map(|limit| ByteSize(*limit).to_string()).collect();
@@ -206,14 +212,14 @@ fn table() -> String {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_config::{Flags, Section as _};
+    use flamelake_config::{CommandLineFlags, ConfigSection as _};
 
     use super::*;
 
     fn derived(flags: &[&str]) -> ServerSettings {
         let flags: Vec<String> = flags.iter().map(|flag| format!("--{flag}")).collect();
         let mut values = ConfiguredValues::new(ServerSettings::keys());
-        values.add_flags(Flags::parse(&flags, &ServerSettings::keys()).unwrap()).unwrap();
+        values.add_flags(CommandLineFlags::parse(&flags, &ServerSettings::keys()).unwrap()).unwrap();
         let mut settings = ServerSettings::load(&mut values).unwrap();
         derive(&mut settings, &values);
         settings

@@ -9,9 +9,11 @@ use anyhow::{Context as _, bail, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::verify::verify_block;
 use flamelake_catalog::{CatalogState, CatalogStore, CatalogVerification};
-use flamelake_cli::terminal::print;
-use flamelake_cli::{ExitError, show_time};
-use flamelake_journal::{JournalConfig, LogStore, OldEpoch, Segment, open_log_store, open_older_epochs};
+use flamelake_cli::terminal::print_to_stdout;
+use flamelake_cli::{ErrorWithExitCode, show_time};
+use flamelake_journal::{
+    JournalConfig, LogOfEarlierRun, LogStore, WriteAheadLogSegment, open_log_store, open_logs_of_earlier_runs,
+};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StoreFeatureCheck};
 use flamelake_runtime::clock::SystemClock;
@@ -129,14 +131,14 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
         ["log", "inspect", ingester] => offline.log_inspect(ingester, None).await,
         ["log", "inspect", ingester, epoch] => offline.log_inspect(ingester, Some(epoch)).await,
         ["log", "abandon"] => abandon_logs(&offline.bucket).await,
-        _ => bail!(ExitError::Usage(format!("no such command: {}\n\n{}", words.join(" "), usage(words)))),
+        _ => bail!(ErrorWithExitCode::Usage(format!("no such command: {}\n\n{}", words.join(" "), usage(words)))),
     }
 }
 
 async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Result<()> {
-    let findings = bucket.check_features(version_id_implies_versioning(settings)).await;
+    let findings = bucket.check_required_store_features(version_id_implies_versioning(settings)).await;
     for StoreFeatureCheck { what, outcome } in &findings {
-        print(&match outcome {
+        print_to_stdout(&match outcome {
             Ok(text) => format!("good    {what}: {text}\n"),
             Err(text) => format!("FAILED  {what}: {text}\n"),
         })?;
@@ -148,7 +150,7 @@ async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Resu
 
 async fn abandon_logs(bucket: &Bucket) -> anyhow::Result<()> {
     for folder in single::abandon_logs(bucket, &SystemClock::shared()).await? {
-        print(&format!("{}: abandoned; profiles that were only in this log are lost\n", folder.display()))?;
+        print_to_stdout(&format!("{}: abandoned; profiles that were only in this log are lost\n", folder.display()))?;
     }
     Ok(())
 }
@@ -184,14 +186,14 @@ impl Offline {
             )?;
         }
         writeln!(text, "{} live blocks, catalog version {}", state.blocks.len(), state.version)?;
-        print(&text)
+        print_to_stdout(&text)
     }
 
     async fn blocks_inspect(&self, tenant: &TenantId, block: &str) -> anyhow::Result<()> {
         let ulid = Ulid::from_string(block).with_context(|| format!("block {block:?}"))?;
         let bytes = self.bucket.get(&format!("tenants/{tenant}/blocks/{ulid}/block.json")).await?;
         let meta = BlockMeta::from_json(&bytes)?;
-        print(&(serde_json::to_string_pretty(&meta)? + "\n"))
+        print_to_stdout(&(serde_json::to_string_pretty(&meta)? + "\n"))
     }
 
     async fn blocks_verify(&self, tenant: &TenantId, block: Option<&str>) -> anyhow::Result<()> {
@@ -210,12 +212,12 @@ impl Offline {
             };
             faulty += usize::from(!faults.is_empty());
             for fault in faults {
-                bar.suspend(|| print(&format!("{ulid}: {fault}\n")))?;
+                bar.suspend(|| print_to_stdout(&format!("{ulid}: {fault}\n")))?;
             }
             bar.inc(1);
         }
         bar.finish_and_clear();
-        print(&format!("{} blocks read, {faulty} with faults\n", blocks.len()))?;
+        print_to_stdout(&format!("{} blocks read, {faulty} with faults\n", blocks.len()))?;
         if faulty > 0 {
             bail!(
                 "{faulty} blocks are damaged: queries skip what they cannot read, and report it. Restore the files from a backup"
@@ -243,7 +245,7 @@ impl Offline {
         for lost in &state.lost {
             writeln!(text, "lost     {} from {} to {}", lost.log, lost.from + 1, lost.to)?;
         }
-        print(&text)
+        print_to_stdout(&text)
     }
 
     async fn catalog_verify(&self, tenant: &TenantId) -> anyhow::Result<()> {
@@ -269,7 +271,7 @@ impl Offline {
         let uncommitted = adoptable.len();
         let summary =
             format!("{live} live blocks, {missing} missing, {uncommitted} without a commit, {} kept", kept.len());
-        print(&format!("{text}version {}, {summary}\n", state.version))?;
+        print_to_stdout(&format!("{text}version {}, {summary}\n", state.version))?;
         ensure!(
             damage.is_empty(),
             "the catalog is damaged: let a server repair it automatically, or run `flamelake admin catalog rebuild {tenant}`"
@@ -287,11 +289,11 @@ impl Offline {
     }
 
     async fn catalog_rebuild(&self, tenant: &TenantId) -> anyhow::Result<()> {
-        let (rescued, state) = self.catalog.rebuild(tenant).await?;
+        let (rescued, state) = self.catalog.rebuild_from_stored_blocks(tenant).await?;
         for block in &rescued {
-            print(&format!("{block}: live again\n"))?;
+            print_to_stdout(&format!("{block}: live again\n"))?;
         }
-        print(&format!(
+        print_to_stdout(&format!(
             "{} blocks made live; version {}, {} live blocks\n",
             rescued.len(),
             state.version,
@@ -311,11 +313,11 @@ impl Offline {
         let logs = self.logs()?;
         let mut text = format!("{:<30}  {:<26}  BYTES\n", "INGESTER", "EPOCH");
         for ingester in logs.ingesters().await?.iter().filter(|name| only.is_none_or(|only| only == *name)) {
-            for epoch in open_older_epochs(&logs, ingester, None).await? {
+            for epoch in open_logs_of_earlier_runs(&logs, ingester, None).await? {
                 writeln!(text, "{ingester:<30}  {:<26}  {}", epoch.id().epoch, bytes_of(&epoch).await)?;
             }
         }
-        print(&text)
+        print_to_stdout(&text)
     }
 }
 
@@ -323,22 +325,22 @@ impl Offline {
     /// Lists the segments of a log. It does not seal the log, because an ingester may still be writing to it.
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
-        let epochs = open_older_epochs(&logs, ingester, None).await?;
+        let epochs = open_logs_of_earlier_runs(&logs, ingester, None).await?;
         ensure!(
             !epochs.is_empty(),
             "ingester {ingester:?} has no log: run `flamelake admin log list` to see which ingesters have a write-ahead log"
         );
         let mut covered = Watermarks::default();
-        print(&format!(
+        print_to_stdout(&format!(
             "{:<26}  {:>10}  {:<30}  {:>8}  {:>12}  STATE\n",
             "EPOCH", "SEGMENT", "TENANT", "FRAMES", "BYTES"
         ))?;
         for epoch in epochs.iter().filter(|epoch| only.is_none_or(|only| epoch.id().epoch.to_string() == only)) {
-            let mut segments = epoch.segments(0).await?;
+            let mut segments = epoch.read_segments_after(0).await?;
             while let Some(segment) = segments.next().await {
                 match segment {
-                    Ok(segment) => print(&self.lines(epoch, &segment, &mut covered).await?)?,
-                    Err(error) => print(&format!("{:<26}  {error}\n", epoch.id().epoch))?,
+                    Ok(segment) => print_to_stdout(&self.lines(epoch, &segment, &mut covered).await?)?,
+                    Err(error) => print_to_stdout(&format!("{:<26}  {error}\n", epoch.id().epoch))?,
                 }
             }
         }
@@ -346,7 +348,12 @@ impl Offline {
     }
 
     /// Formats one line for each tenant in a segment.
-    async fn lines(&self, epoch: &OldEpoch, segment: &Segment, covered: &mut Watermarks) -> anyhow::Result<String> {
+    async fn lines(
+        &self,
+        epoch: &LogOfEarlierRun,
+        segment: &WriteAheadLogSegment,
+        covered: &mut Watermarks,
+    ) -> anyhow::Result<String> {
         let mut tenants: BTreeMap<&TenantId, (usize, usize)> = BTreeMap::new();
         for entry in &segment.entries {
             let (frames, bytes) = tenants.entry(&entry.tenant).or_default();
@@ -374,7 +381,7 @@ impl Offline {
         if let Some(&through) = known.get(&key) {
             return Ok(through);
         }
-        let through = self.state(tenant).await?.watermark(log);
+        let through = self.state(tenant).await?.last_flushed_segment(log);
         known.insert(key, through);
         Ok(through)
     }
@@ -383,7 +390,7 @@ impl Offline {
 /// The last segment whose rows are stored in blocks, by tenant and write-ahead log.
 type Watermarks = BTreeMap<(TenantId, String), u64>;
 
-async fn bytes_of(epoch: &OldEpoch) -> String {
+async fn bytes_of(epoch: &LogOfEarlierRun) -> String {
     epoch.stored_bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
 }
 

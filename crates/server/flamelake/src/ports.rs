@@ -10,7 +10,7 @@ use flamelake_api::{FILE_DESCRIPTOR_SET, METHODS};
 use flamelake_auth::AccessGuard;
 use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::{
     AllowedHosts, PathPrefix, PortRoutes, RpcRouter, Server, ServerConfig, ServerMetrics, ServiceHealth,
 };
@@ -63,10 +63,12 @@ impl Ports {
     ) -> anyhow::Result<Self> {
         let Process { settings, tls, clock, registry, .. } = process;
         let metrics = ServerMetrics::register(registry, Arc::clone(clock)).with_exemplars(admin.exemplars.clone());
-        let pool = || metrics.request_pool(settings.request_bodies_bytes_max.as_usize(), memory::pressure(settings));
+        let pool = || {
+            metrics.new_request_memory_pool(settings.request_bodies_bytes_max.as_usize(), memory::pressure(settings))
+        };
         // By default, all ports share one memory limit for requests. If the operator has set `server.request-bodies-bytes-max`, each port
         // gets that limit separately.
-        let is_for_each_port = values.is_given("server.request-bodies-bytes-max");
+        let is_for_each_port = values.is_explicitly_set("server.request-bodies-bytes-max");
         let shared_pool = pool();
         let base = config(process)?;
         let config = || ServerConfig {
@@ -127,7 +129,7 @@ impl Ports {
             Some(queries) => {
                 let has_tls = self.listening.has_tls;
                 let path_prefix = &settings.http_tls.path_prefix;
-                public.with_http_routes(flamelake_mcp::routes(
+                public.with_http_routes(flamelake_mcp::build_mcp_routes(
                     build(queries.with_http_routes(refusals))?,
                     has_tls,
                     path_prefix,
@@ -179,7 +181,7 @@ fn config(process: &Process) -> anyhow::Result<ServerConfig> {
 /// only briefly.
 fn drain_time(process: &Process) -> Duration {
     match process.settings.querier.timeout {
-        _ if !process.roles.has(Role::Querier) => DRAIN,
+        _ if !process.roles.has(ClusterRole::Querier) => DRAIN,
         Duration::ZERO => DRAIN_MAX,
         timeout => timeout,
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flamelake_runtime::memory::MemoryPressure;
-use flamelake_runtime::metrics::{Metric as _, export};
-use flamelake_runtime::query_memory::QueryBudget;
+use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
+use flamelake_runtime::query_memory::QueryMemoryBudget;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge};
@@ -12,7 +12,7 @@ use prometheus::{IntCounter, IntGauge};
 use crate::process::Process;
 
 struct BudgetMetrics {
-    budget: Arc<QueryBudget>,
+    budget: Arc<QueryMemoryBudget>,
     bytes: IntGauge,
     restarts: IntCounter,
     refusals: IntCounter,
@@ -24,10 +24,13 @@ struct BudgetMetrics {
 /// process uses 13/16 of the limit. Queries are thus held back before pushes are refused, which happens at 14/16.
 pub(crate) fn install(process: &Process) {
     let limit = process.settings.memory_limit.0;
-    let budget =
-        QueryBudget::new(limit / 8 * 5, MemoryPressure::with_limit_bytes(limit / 16 * 13), Arc::clone(&process.clock));
-    budget.install();
-    export(
+    let budget = QueryMemoryBudget::new(
+        limit / 8 * 5,
+        MemoryPressure::with_limit_bytes(limit / 16 * 13),
+        Arc::clone(&process.clock),
+    );
+    budget.install_for_whole_process();
+    register_metrics_collector(
         &process.registry,
         Box::new(BudgetMetrics {
             budget,
@@ -58,7 +61,7 @@ impl Collector for BudgetMetrics {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let _updating = self.updating.lock();
-        let (restarts, refusals) = self.budget.restarts_and_refusals();
+        let (restarts, refusals) = self.budget.restarted_and_refused_query_counts();
         self.bytes.set(i64::try_from(self.budget.reserved_bytes()).unwrap_or(i64::MAX));
         self.restarts.inc_by(restarts - self.restarts.get());
         self.refusals.inc_by(refusals - self.refusals.get());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_auth::TokensFile;
 use flamelake_config::TenantLimits;
-use flamelake_rpc::tls::{ListenTls, PeerTls};
+use flamelake_rpc::tls::{ListenerTlsAcceptor, PeerTlsConnector};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::format_error_chain;
 use flamelake_runtime::metrics::Metric as _;
@@ -29,25 +29,25 @@ trait Reloadable: Send + Sync {
 
 impl Reloadable for TenantLimits {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload(self)?)
+        Ok(Self::reload_and_report_if_changed(self)?)
     }
 }
 
 impl Reloadable for TokensFile {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload(self)?)
+        Ok(Self::reload_and_report_if_changed(self)?)
     }
 }
 
-impl Reloadable for ListenTls {
+impl Reloadable for ListenerTlsAcceptor {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload(self)?)
+        Ok(Self::reload_and_report_if_changed(self)?)
     }
 }
 
-impl Reloadable for PeerTls {
+impl Reloadable for PeerTlsConnector {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload(self)?)
+        Ok(Self::reload_and_report_if_changed(self)?)
     }
 }
 

@@ -29,11 +29,11 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
         return;
     }
     let log = &mut settings.journal;
-    if !values.is_given("log.bytes-max") {
+    if !values.is_explicitly_set("log.bytes-max") {
         let share = (size / LOG_SHARE).max(SMALL_LOG_BYTES.min(size / SMALL_LOG_SHARE));
         log.bytes_max = ByteSize(log.bytes_max.0.min(share));
     }
-    if !values.is_given("log.file-bytes") {
+    if !values.is_explicitly_set("log.file-bytes") {
         log.file_bytes = ByteSize(log.file_bytes.0.min(log.bytes_max.0 / LOG_FILES));
     }
 }
@@ -55,7 +55,7 @@ pub(crate) fn check(settings: &ServerSettings, values: &ConfiguredValues) -> any
         "compactor.retention-size works only on a single server: in a cluster, use retention_period and max_stored_bytes"
     );
     ensure!(
-        !values.is_given("log.bytes-max") || settings.journal.bytes_max.0 <= size.0 / 4,
+        !values.is_explicitly_set("log.bytes-max") || settings.journal.bytes_max.0 <= size.0 / 4,
         "log.bytes-max is more than a quarter of compactor.retention-size, which includes the log: lower it, or leave it out"
     );
     let folder = Path::new(&settings.storage.filesystem.dir);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use flamelake_auth::AccessGuard;
 use flamelake_cluster::{Cluster, ProcessLifecycle};
-use flamelake_config::{ConfiguredValues, KeysToShow, render_yaml};
+use flamelake_config::{ConfiguredValues, KeysToShow, render_config_as_yaml};
 use flamelake_rpc::ServiceHealth;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_runtime::{Readiness, inject_task_panic, stop_signal};
+use flamelake_runtime::{Readiness, inject_task_panic, wait_for_sigterm_or_sigint};
 use flamelake_telemetry::{Exemplars, TelemetryGuard};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -76,14 +76,14 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     // 2. Read the ring.
     let cluster = Arc::new(lifecycle.run_startup_step(membership::open(&process)).await??);
     lifecycle.supervise_ring(&cluster);
-    state.readiness.set(RING, true);
+    state.readiness.set_condition(RING, true);
 
     // 3. Build the roles. An ingester replays its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
     let system = lifecycle.run_startup_step(built).await?.context("start")?;
     let ingester = system.ingester.clone();
     let ownership = system.ownership.clone();
-    state.readiness.set(REPLAY, true);
+    state.readiness.set_condition(REPLAY, true);
 
     // 4. Serve the routes of all parts, and start their tasks.
     let admin = StatusState { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
@@ -111,7 +111,9 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
         stopped = lifecycle.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start replays the write-ahead log"),
     }
-    if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
+    if let Some(ownership) =
+        ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_its_write_ahead_logs()))
+    {
         ownership.release_disks().await;
     }
     info!("stopped");
@@ -138,7 +140,7 @@ fn parts(
         sign_on,
         admin::contribution(admin.clone()),
         ingester_routes::contribution(control),
-        self_profiling::contribution(process, cluster.own_id().to_string())?,
+        self_profiling::contribution(process, cluster.local_member_id().to_string())?,
         reloader.contribution(Arc::clone(clock)),
     ];
     Ok((guard, parts.into_iter().collect()))
@@ -149,7 +151,7 @@ fn parts(
 fn start_telemetry(settings: &ServerSettings) -> anyhow::Result<TelemetryGuard> {
     let about =
         [("service.instance.id", settings.ring.instance_id.as_str()), ("flamelake.target", settings.target.as_str())];
-    let telemetry = flamelake_telemetry::init(&settings.telemetry, &about)?;
+    let telemetry = flamelake_telemetry::init_logs_and_traces(&settings.telemetry, &about)?;
     if !settings.testing_panic.is_empty() {
         inject_task_panic(&settings.testing_panic);
     }
@@ -166,13 +168,13 @@ impl State {
     fn new() -> Self {
         let readiness = Arc::new(Readiness::default());
         for step in [RING, REPLAY, START] {
-            readiness.set(step, false);
+            readiness.set_condition(step, false);
         }
         Self { readiness, health: ServiceHealth::new() }
     }
 
     fn set_ready(&self, is_ready: bool) {
-        self.readiness.set(START, is_ready);
+        self.readiness.set_condition(START, is_ready);
         self.health.set_serving("", is_ready);
     }
 
@@ -183,7 +185,7 @@ impl State {
         let health = self.health.clone();
         lifecycle.spawn_background_task("ownership", |stop| async move {
             if stop.run_until_cancelled(ownership.until_replaced()).await.is_some() {
-                readiness.set(BUCKET, false);
+                readiness.set_condition(BUCKET, false);
                 health.set_serving("", false);
                 stop.cancelled().await;
             }
@@ -202,21 +204,21 @@ impl State {
 
 fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &ConfiguredValues) -> ConfigTexts {
     ConfigTexts {
-        all: render_yaml(settings, values, KeysToShow::All),
-        diff: render_yaml(given, values, KeysToShow::Diff),
-        defaults: render_yaml(settings, values, KeysToShow::Defaults),
+        all: render_config_as_yaml(settings, values, KeysToShow::All),
+        diff: render_config_as_yaml(given, values, KeysToShow::Diff),
+        defaults: render_config_as_yaml(settings, values, KeysToShow::Defaults),
     }
 }
 
 async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
-        signal = stop_signal() => signal.unwrap_or("signals cannot be received"),
-        () = cluster.wait_until_superseded() => "another process uses the same ring.instance-id",
+        signal = wait_for_sigterm_or_sigint() => signal.unwrap_or("signals cannot be received"),
+        () = cluster.wait_until_member_id_is_taken_over() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
 }
 
 async fn wait_for_second_signal(stopping: &CancellationToken) -> std::io::Result<&'static str> {
     stopping.cancelled().await;
-    stop_signal().await
+    wait_for_sigterm_or_sigint().await
 }

@@ -8,7 +8,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_auth::{CallbackParams, LoginParams, SignOn};
 use flamelake_rpc::HttpError;
-use flamelake_wire::admin::SessionRequest;
+use flamelake_wire::admin::CreateSessionRequest;
 
 pub(crate) fn routes(sign_on: SignOn) -> Router {
     Router::new()
@@ -32,10 +32,13 @@ async fn callback(
     Query(params): Query<CallbackParams>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
-    Ok(sign_on.callback(params, &headers).await?.map(Body::from))
+    Ok(sign_on.handle_provider_callback(params, &headers).await?.map(Body::from))
 }
 
-async fn token(State(sign_on): State<SignOn>, Json(request): Json<SessionRequest>) -> Result<Response, HttpError> {
+async fn token(
+    State(sign_on): State<SignOn>,
+    Json(request): Json<CreateSessionRequest>,
+) -> Result<Response, HttpError> {
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(sign_on.redeem_login_code(&request)?)).into_response())
 }
 

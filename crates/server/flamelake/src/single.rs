@@ -88,7 +88,7 @@ impl Takeover {
         // its write-ahead log. That does not work if the takeover happened before this server's log existed.
         self.ownership.confirm().await?;
         ingester
-            .take_over_other_logs(name)
+            .recover_logs_of_other_ingester_ids(name)
             .await
             .context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
         if self.has_earlier_disks {

@@ -8,10 +8,10 @@ use std::io::Write as _;
 use anyhow::ensure;
 use flamelake_block::meta::BlockMeta;
 use flamelake_catalog::CatalogStore;
-use flamelake_cli::sql::{Arguments, DuckDb};
-use flamelake_cli::terminal::{print as print_out, print_to_stderr};
+use flamelake_cli::sql::{DuckDbInstallation, SqlCommandArguments};
+use flamelake_cli::terminal::{print_to_stderr, print_to_stdout as print_out};
 use flamelake_cli::{flush_tenant, show_time};
-use flamelake_config::{Flags, Section as _};
+use flamelake_config::{CommandLineFlags, ConfigSection as _};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
 
@@ -21,23 +21,23 @@ use crate::config::ServerSettings;
 
 /// The command with its parsed arguments.
 pub(crate) struct Sql {
-    arguments: Arguments,
+    arguments: SqlCommandArguments,
 }
 
 impl Sql {
     /// Separates the server's flags from those of the command. Returns `None` if the user asked for help.
     pub(crate) fn parse(arguments: &[String]) -> anyhow::Result<Option<Self>> {
-        Ok(Arguments::parse(arguments, &ServerSettings::keys())?.map(|arguments| Self { arguments }))
+        Ok(SqlCommandArguments::parse(arguments, &ServerSettings::keys())?.map(|arguments| Self { arguments }))
     }
 
     /// Parses the server's flags, which specify the storage.
-    pub(crate) fn flags(&self) -> anyhow::Result<Flags> {
-        Ok(Flags::parse(&self.arguments.flags, &ServerSettings::keys())?)
+    pub(crate) fn flags(&self) -> anyhow::Result<CommandLineFlags> {
+        Ok(CommandLineFlags::parse(&self.arguments.flags, &ServerSettings::keys())?)
     }
 
     /// Finds the blocks and hands them to DuckDB.
     pub(crate) async fn run(self, settings: &ServerSettings) -> anyhow::Result<()> {
-        let Arguments { statement, tenant, print, output, from_ms, until_ms, url, .. } = self.arguments;
+        let SqlCommandArguments { statement, tenant, print, output, from_ms, until_ms, url, .. } = self.arguments;
         let variable = || std::env::var("FLAMELAKE_URL").ok().filter(|url| !url.is_empty());
         if let Some(url) = url.or_else(variable)
             && let Err(error) = flush_tenant(&url, tenant.as_str()).await
@@ -64,9 +64,9 @@ impl Sql {
             return print_out(&script(&settings.storage, &blocks, Secrets::Redacted)?);
         }
         let script = script(&settings.storage, &blocks, Secrets::Included)?;
-        let duckdb = DuckDb::find()?;
+        let duckdb = DuckDbInstallation::find_on_path()?;
         match statement {
-            Some(statement) => duckdb.run(&script, &statement, output).await,
+            Some(statement) => duckdb.run_statement(&script, &statement, output).await,
             None => {
                 print_overview(&live, tenant.as_str());
                 duckdb.open_prompt(&script).await

@@ -2,14 +2,14 @@
 
 use anyhow::bail;
 use flamelake_config::find_most_similar;
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 
 /// The target that runs all roles in one process.
 const ALL: &str = "all";
 
 /// The roles of this process, each once, in a fixed order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Roles(Vec<Role>);
+pub(crate) struct Roles(Vec<ClusterRole>);
 
 impl Roles {
     /// Parses a comma-separated list of roles and groups. A subset of the roles requires `has_ring`, because the process must find the
@@ -23,8 +23,8 @@ impl Roles {
         for name in names {
             wanted.extend(resolve(name)?);
         }
-        let roles: Vec<Role> = Role::ALL.into_iter().filter(|role| wanted.contains(role)).collect();
-        if roles.len() < Role::ALL.len() && !has_ring {
+        let roles: Vec<ClusterRole> = ClusterRole::ALL.into_iter().filter(|role| wanted.contains(role)).collect();
+        if roles.len() < ClusterRole::ALL.len() && !has_ring {
             bail!(
                 "target {text:?} runs only some roles, and needs etcd to find the others: set ring.etcd.endpoints, or use --target=all"
             );
@@ -33,27 +33,28 @@ impl Roles {
     }
 
     /// Whether `role` runs in this process.
-    pub(crate) fn has(&self, role: Role) -> bool {
+    pub(crate) fn has(&self, role: ClusterRole) -> bool {
         self.0.contains(&role)
     }
 
     /// The roles as a list.
-    pub(crate) fn to_vec(&self) -> Vec<Role> {
+    pub(crate) fn to_vec(&self) -> Vec<ClusterRole> {
         self.0.clone()
     }
 }
 
 /// Resolves the name of a role or of a group of roles.
-fn resolve(name: &str) -> anyhow::Result<Vec<Role>> {
+fn resolve(name: &str) -> anyhow::Result<Vec<ClusterRole>> {
     Ok(match name {
-        ALL => Role::ALL.to_vec(),
-        "write" => vec![Role::Distributor, Role::Ingester],
-        "read" => vec![Role::Querier],
-        "backend" => vec![Role::StoreGateway, Role::Compactor],
-        one => match Role::ALL.into_iter().find(|role| role.name() == one) {
+        ALL => ClusterRole::ALL.to_vec(),
+        "write" => vec![ClusterRole::Distributor, ClusterRole::Ingester],
+        "read" => vec![ClusterRole::Querier],
+        "backend" => vec![ClusterRole::StoreGateway, ClusterRole::Compactor],
+        one => match ClusterRole::ALL.into_iter().find(|role| role.name() == one) {
             Some(role) => vec![role],
             None => {
-                let known = [ALL, "write", "read", "backend"].into_iter().chain(Role::ALL.map(Role::name));
+                let known =
+                    [ALL, "write", "read", "backend"].into_iter().chain(ClusterRole::ALL.map(ClusterRole::name));
                 let hint =
                     find_most_similar(one, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
                 bail!("target {one:?} is unknown{hint}");
@@ -70,7 +71,7 @@ mod tests {
     fn lists_and_groups_name_roles() {
         let roles = |text: &str| {
             let roles = Roles::parse(text, true).unwrap();
-            roles.to_vec().into_iter().map(Role::name).collect::<Vec<_>>().join(" ")
+            roles.to_vec().into_iter().map(ClusterRole::name).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(roles("all"), "distributor ingester store-gateway querier compactor");
         assert_eq!(roles("all,compactor"), roles("read, write,backend"));

@@ -2,28 +2,30 @@
 
 use std::sync::Arc;
 
-use flamelake_rpc::tls::{ListenTls, ListenTlsFiles, PeerTls, TlsError};
+use flamelake_rpc::tls::{ListenerTlsAcceptor, ListenerTlsFiles, PeerTlsConnector, TlsError};
 
 use crate::config::ServerSettings;
 
 /// The TLS state of each port and of outgoing calls. `None` means plain text.
 #[derive(Debug)]
 pub(crate) struct Tls {
-    pub(crate) http: Option<Arc<ListenTls>>,
-    pub(crate) grpc: Option<Arc<ListenTls>>,
-    pub(crate) admin: Option<Arc<ListenTls>>,
-    pub(crate) peers: Option<Arc<PeerTls>>,
+    pub(crate) http: Option<Arc<ListenerTlsAcceptor>>,
+    pub(crate) grpc: Option<Arc<ListenerTlsAcceptor>>,
+    pub(crate) admin: Option<Arc<ListenerTlsAcceptor>>,
+    pub(crate) peers: Option<Arc<PeerTlsConnector>>,
 }
 
 impl Tls {
     /// Reads all configured files. Fails if one of them is invalid.
     pub(crate) fn open(settings: &ServerSettings) -> Result<Self, TlsError> {
-        let port = |files: Option<ListenTlsFiles>| files.map(ListenTls::open).transpose().map(|tls| tls.map(Arc::new));
+        let port = |files: Option<ListenerTlsFiles>| {
+            files.map(ListenerTlsAcceptor::open).transpose().map(|tls| tls.map(Arc::new))
+        };
         Ok(Self {
-            http: port(ListenTlsFiles::for_public_port(&settings.http_tls)?)?,
-            grpc: port(ListenTlsFiles::for_internal_port(&settings.grpc_tls)?)?,
-            admin: port(ListenTlsFiles::for_admin_port(&settings.admin_tls)?)?,
-            peers: PeerTls::open(&settings.peers.tls)?.map(Arc::new),
+            http: port(ListenerTlsFiles::for_public_port(&settings.http_tls)?)?,
+            grpc: port(ListenerTlsFiles::for_internal_port(&settings.grpc_tls)?)?,
+            admin: port(ListenerTlsFiles::for_admin_port(&settings.admin_tls)?)?,
+            peers: PeerTlsConnector::open(&settings.peers.tls)?.map(Arc::new),
         })
     }
 }

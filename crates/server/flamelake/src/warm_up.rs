@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_catalog::CatalogStore;
-use flamelake_ring::{MemberId, RingHandle, RingSnapshot, Role};
+use flamelake_ring::{ClusterRole, MemberId, RingHandle, RingSnapshot};
 use flamelake_store_gateway::StoreGateway;
 use tracing::{info, warn};
 
@@ -34,10 +34,10 @@ impl WarmUp {
     }
 
     async fn load_indexes(&self, ring: &RingSnapshot) {
-        let is_own = |block| ring.gateways_for(block, 1).first().is_none_or(|owner| owner.id == self.own);
+        let is_own = |block| ring.store_gateways_for_block(block, 1).first().is_none_or(|owner| owner.id == self.own);
         match self.catalog.newest_blocks(BLOCKS_MAX, is_own).await {
             Ok(blocks) => {
-                let loaded = self.gateway.warm_up(blocks).await;
+                let loaded = self.gateway.preload_block_indexes(blocks).await;
                 info!(blocks = loaded, "preloaded the indexes of the newest blocks");
             }
             Err(error) => warn!(
@@ -54,7 +54,7 @@ struct Owners(BTreeMap<MemberId, Vec<u32>>);
 
 impl Owners {
     fn of(ring: &RingSnapshot) -> Self {
-        let usable = ring.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
+        let usable = ring.members_with_role(ClusterRole::StoreGateway).filter(|seen| seen.can_be_given_work());
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 
@@ -75,21 +75,21 @@ impl Owners {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_ring::{MEMBER_FORMAT_VERSION, Member, MemberStatus, State};
+    use flamelake_ring::{ClusterMemberRecord, MEMBER_FORMAT_VERSION, MemberLifecycleState, MemberStatus};
 
     use super::*;
 
     /// The first letter of a name gives the member's role, and a name that ends in `-down` has no lease.
     fn owners(names: &[&str]) -> Owners {
         let status = |name: &&str| {
-            let member = Member {
+            let member = ClusterMemberRecord {
                 format: MEMBER_FORMAT_VERSION,
                 id: MemberId::parse(name.trim_end_matches("-down")).unwrap(),
                 incarnation: Default::default(),
-                roles: vec![if name.starts_with('g') { Role::StoreGateway } else { Role::Ingester }],
+                roles: vec![if name.starts_with('g') { ClusterRole::StoreGateway } else { ClusterRole::Ingester }],
                 address: String::new(),
                 zone: String::new(),
-                state: State::Active,
+                state: MemberLifecycleState::Active,
                 log_url: None,
                 opens_marks: false,
                 storage_format: None,

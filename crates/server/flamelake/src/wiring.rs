@@ -15,10 +15,10 @@ use std::sync::Arc;
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::{
     ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterQueryApi, IngestersForDeletes, IngestersForQueries,
-    SingleIngester, StoreGatewayApi,
+    StandaloneIngester, StoreGatewayApi,
 };
 use flamelake_auth::TokensFile;
-use flamelake_cluster::{Cluster, RingBroadcaster, member_service};
+use flamelake_cluster::{Cluster, RingBroadcaster, member_list_grpc_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
 use flamelake_rpc::PortRoutes;
@@ -55,7 +55,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
     let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;
     let peers = PeerChannels::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
-    let inquiries = RingBroadcaster::new(cluster.ring_handle(), cluster.own_id().clone(), peers);
+    let inquiries = RingBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
     let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
     let (store, fetching_symbols) = store::open(&deps, &limits).await?;
     // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
@@ -117,7 +117,7 @@ impl LocalRoles {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterQueryApi> = Arc::clone(ingester) as _;
-                Arc::new(SingleIngester(ClusterMemberHandle { name: cluster.own_id().to_string(), api }))
+                Arc::new(StandaloneIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -129,7 +129,7 @@ impl LocalRoles {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterAdminApi> = Arc::clone(ingester) as _;
-                Arc::new(SingleIngester(ClusterMemberHandle { name: cluster.own_id().to_string(), api }))
+                Arc::new(StandaloneIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -141,7 +141,7 @@ fn membership(deps: &Deps<'_>) -> Contribution {
     let ring = deps.cluster.ring_handle();
     Contribution {
         operators: PortRoutes::new().with_http_routes(flamelake_ring::ring_admin_routes(ring.clone())),
-        members: PortRoutes::new().with_grpc_service(member_service(ring, Arc::clone(deps.clock))),
+        members: PortRoutes::new().with_grpc_service(member_list_grpc_service(ring, Arc::clone(deps.clock))),
         ..Contribution::default()
     }
 }

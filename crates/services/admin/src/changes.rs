@@ -17,7 +17,7 @@ const VERSION_MARKER: &str = "tenants/@directory";
 pub(crate) const REQUESTS_AT_ONCE: usize = 64;
 
 pub(crate) fn to_status(error: impl HasErrorCode + std::error::Error) -> StatusError {
-    StatusError::from_coded(&error)
+    StatusError::from_error_with_code(&error)
 }
 
 fn key(version: u64) -> String {

@@ -53,7 +53,8 @@ impl TenantDirectoryCopy {
     /// Whether the tenant's data was erased after `earlier_settings` was read.
     pub fn was_erased_since(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
         let now = self.tenant_settings(tenant);
-        now.is_erased() || now.life_number() != earlier_settings.life_number()
+        now.is_erased()
+            || now.count_earlier_tenants_with_same_name() != earlier_settings.count_earlier_tenants_with_same_name()
     }
 
     /// Whether any unrevoked token lists the tenant.
@@ -73,13 +74,13 @@ impl TenantDirectoryCopy {
     }
 
     /// Whether `object_key` names a stored change to the tenants and tokens that is newer than this copy.
-    pub fn is_key_of_later_change(&self, object_key: &str) -> bool {
+    pub fn is_key_of_change_newer_than_copy(&self, object_key: &str) -> bool {
         changes::version_of(object_key).is_some_and(|version| version > self.version)
     }
 
     /// Whether `object_key` names a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a newer
     /// change.
-    pub fn is_key_of_needed_change(&self, object_key: &str) -> bool {
+    pub fn is_key_of_change_needed_to_rebuild_copy(&self, object_key: &str) -> bool {
         changes::version_of(object_key).is_some_and(|version| version >= self.first_version)
     }
 
@@ -101,13 +102,15 @@ impl TenantDirectoryCopy {
     /// Writes this copy's version number to the version marker, as a server does after a change. The marker is an object outside `admin/`
     /// that reveals the loss of that folder.
     #[boxed]
-    pub async fn write_version_marker(&self, bucket: &Bucket) -> Result<(), StatusError> {
+    pub async fn write_directory_version_marker(&self, bucket: &Bucket) -> Result<(), StatusError> {
         changes::write_version_marker(bucket, self.version).await
     }
 
     /// Replaces a tenant's record with a newer one.
     pub fn set_tenant_settings(&mut self, tenant: &TenantId, settings: &TenantSettings) {
-        if self.tenant_settings(tenant).life_number() != settings.life_number() {
+        if self.tenant_settings(tenant).count_earlier_tenants_with_same_name()
+            != settings.count_earlier_tenants_with_same_name()
+        {
             // The name now belongs to a different customer, so drop the tokens of the earlier one.
             self.drop_tokens_of(tenant);
         }
@@ -120,7 +123,9 @@ impl TenantDirectoryCopy {
     /// earlier tenants with the same name.
     pub fn mark_tenant_erased(&mut self, tenant: &TenantId, life_number: u64) {
         let known = self.tenant_settings(tenant);
-        if known.life_number() < life_number || (known.life_number() == life_number && !known.is_erased()) {
+        if known.count_earlier_tenants_with_same_name() < life_number
+            || (known.count_earlier_tenants_with_same_name() == life_number && !known.is_erased())
+        {
             self.drop_tokens_of(tenant);
             let record = TenantRecord { life: life_number, state: TenantState::Removed, ..TenantRecord::default() };
             self.records.tenants.insert(tenant.to_string(), record);
@@ -147,7 +152,7 @@ impl TenantDirectoryCopy {
     ) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
         if stored.has_same_records(self) {
-            return stored.write_version_marker(bucket).await;
+            return stored.write_directory_version_marker(bucket).await;
         }
         let change = Change {
             version: stored.version + 1,

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_auth::{
-    AccessDirectory, RequestRecord, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, hash_token,
-    list_possible_secrets,
+    Right, Rights, StoredToken, TenantAndTokenDirectory, TenantScope, TokenCreatorKind, TokenGrant,
+    TokenUseOrRefusalRecord, hash_token, list_possible_tokens_in_tenant_header,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
@@ -90,7 +90,7 @@ impl State {
     /// known tenants are ignored.
     fn may_contain_token(&self, header: &str) -> bool {
         let is_tenant = |word: &[u8]| str::from_utf8(word).is_ok_and(|name| self.records.tenants.contains_key(name));
-        let mut words = list_possible_secrets(header.as_bytes());
+        let mut words = list_possible_tokens_in_tenant_header(header.as_bytes());
         words.any(|word| self.keys_by_hash.contains_key(&hash_token(word)) && !is_tenant(word))
     }
 }
@@ -189,7 +189,7 @@ impl TenantDirectory {
             None => {
                 changes.into_iter().for_each(|change| self.apply(&mut state, change));
                 state.version = state.version.max(Some(last_version));
-                self.limits.lives().mark_initial_load_done();
+                self.limits.lives().mark_earlier_removals_loaded();
             }
         }
         state.damage = damage;
@@ -210,7 +210,7 @@ impl TenantDirectory {
             .tenants
             .extract_if(.., |name, _| !records.tenants.contains_key(name))
             .take(if is_snapshot { usize::MAX } else { 0 });
-        gone.for_each(|(name, _)| self.limits.set_api_limits(&name, &TenantRecord::default().limits));
+        gone.for_each(|(name, _)| self.limits.set_limits_from_admin_api(&name, &TenantRecord::default().limits));
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
@@ -224,7 +224,7 @@ impl TenantDirectory {
                 self.limits
                     .lives()
                     .set_life_number(&tenant, record.life + u64::from(record.state == TenantState::Removed));
-                self.limits.set_api_limits(&name, &record.limits);
+                self.limits.set_limits_from_admin_api(&name, &record.limits);
             }
             state.records.tenants.insert(name, record);
         }
@@ -352,11 +352,11 @@ fn draft(
     Ok(Some(Change { version: state.version.unwrap_or(0) + 1, is_snapshot, records, ..Change::default() }))
 }
 
-impl AccessDirectory for TenantDirectory {
+impl TenantAndTokenDirectory for TenantDirectory {
     fn find_token(&self, sha256: &str) -> Option<StoredToken> {
         let state = self.state.read();
         if let Err(error) = state.check() {
-            return Some(StoredToken { name: Arc::default(), grant: Err(error), author: TokenAuthor::Unknown });
+            return Some(StoredToken { name: Arc::default(), grant: Err(error), author: TokenCreatorKind::Unknown });
         }
         let (key, token) = state.find_by_hash(sha256)?;
         let refuse = |why: &str| {
@@ -394,16 +394,16 @@ impl AccessDirectory for TenantDirectory {
         record.map_or(Some(0), |record| (record.state < TenantState::Erasing).then_some(record.life))
     }
 
-    fn record_request(&self, visit: RequestRecord<'_>) {
+    fn record_request(&self, visit: TokenUseOrRefusalRecord<'_>) {
         let state = self.state.read();
         let token = state.find_by_hash(visit.sha256).map(|(_, token)| token);
         let visit = match token.map(|token| &token.tenants[..]) {
             // A client whose token is for one tenant may omit the tenant header.
-            Some([only]) if visit.tenant.is_empty() => RequestRecord { tenant: only, ..visit },
+            Some([only]) if visit.tenant.is_empty() => TokenUseOrRefusalRecord { tenant: only, ..visit },
             // A client may have put its token in the tenant header by mistake. The authentication layer detects that only for operators'
             // tokens, so hide customers' tokens here. Also replace the reason for the refusal, which may quote the header.
             _ if visit.refusal.is_some() && state.may_contain_token(visit.tenant) => {
-                RequestRecord { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
+                TokenUseOrRefusalRecord { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
             }
             _ => visit,
         };

@@ -8,10 +8,11 @@ use axum::routing::{get, post, put};
 use axum::{Extension, Json, Router};
 use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, Tenancy};
+use flamelake_rpc::{AdminCallerNameAndAddress, HttpError, TenancyMode, TenantsManageableByCaller};
 use flamelake_wire::admin::{
-    AdminChange, AdminParameters, ChangeList, CreatedToken, PutParameters, Repair, RevokeParameters, SenderList,
-    Tenant, TenantList, TenantState, Token, TokenList, UsageReport,
+    AccessTokenDetails, AdminChange, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
+    PutTenantOrTokenParameters, RefusedSenderList, RevokeTokenParameters, TenantDetails, TenantList, TenantState,
+    TokenList, UsageReport,
 };
 use flamelake_wire::cluster::RingReport;
 use futures::future::join_all;
@@ -36,7 +37,8 @@ impl AdminService {
     /// Returns the admin API's routes for operators. The callback `report_ring` returns the current list of cluster members.
     pub fn operator_routes(self: &Arc<Self>, report_ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
         let members = async move |State(admin): Service| Json(admin.describe_members(report_ring()).await);
-        let refused = async |State(admin): Service| Json(SenderList { senders: admin.list_refused_senders().await });
+        let refused =
+            async |State(admin): Service| Json(RefusedSenderList { senders: admin.list_refused_senders().await });
         Router::new()
             .route("/api/v1/admin/tenants", get(list_tenants))
             .route(
@@ -58,10 +60,10 @@ impl AdminService {
     }
 
     /// The route at which tenants read their own usage and limits.
-    pub fn tenant_routes(self: &Arc<Self>, tenancy: Tenancy) -> Router {
+    pub fn tenant_routes(self: &Arc<Self>, tenancy: TenancyMode) -> Router {
         let own = async move |State(admin): Service,
                               headers: HeaderMap,
-                              Query(params): Query<AdminParameters>|
+                              Query(params): Query<AdminQueryParameters>|
                     -> Answer<UsageReport> {
             report(&admin, tenancy.tenants(&headers)?.iter().map(Some).collect(), ReportAudience::Tenant, &params).await
         };
@@ -93,18 +95,18 @@ async fn list_tenants(State(admin): Service) -> Answer<TenantList> {
     Ok(Json(TenantList { tenants: admin.list_tenants(None).await? }))
 }
 
-async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer<Tenant> {
+async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer<TenantDetails> {
     Ok(Json(admin.show_tenant(&parse_tenant(&name)?).await?))
 }
 
 async fn put_tenant(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<AdminCaller>,
+    Extension(by): Extension<AdminCallerNameAndAddress>,
     method: Method,
-    Query(params): Query<PutParameters>,
+    Query(params): Query<PutTenantOrTokenParameters>,
     body: Bytes,
-) -> Answer<Tenant> {
+) -> Answer<TenantDetails> {
     let tenant = if method == Method::PUT { parse_tenant(&name)? } else { find_tenant(&admin, &name).await? };
     let writing = match method {
         Method::PUT if params.keep => PutMode::Create,
@@ -118,8 +120,8 @@ async fn put_tenant(
 async fn set_suspended<const IS_SUSPENDED: bool>(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<AdminCaller>,
-) -> Answer<Tenant> {
+    Extension(by): Extension<AdminCallerNameAndAddress>,
+) -> Answer<TenantDetails> {
     admin.set_suspended(&by.0, &find_tenant(&admin, &name).await?, IS_SUSPENDED).await?;
     show_tenant(admin, name).await
 }
@@ -127,9 +129,9 @@ async fn set_suspended<const IS_SUSPENDED: bool>(
 async fn remove_tenant(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<AdminCaller>,
-    Query(params): Query<AdminParameters>,
-) -> Answer<Tenant> {
+    Extension(by): Extension<AdminCallerNameAndAddress>,
+    Query(params): Query<AdminQueryParameters>,
+) -> Answer<TenantDetails> {
     let invalid = || StatusError::invalid_argument("parameter `grace` must be a duration, such as 7d or 0s");
     let grace = params.grace.as_deref().map(|text| parse_duration(text).ok_or_else(invalid)).transpose()?;
     admin.remove_tenant(&by.0, &find_tenant(&admin, &name).await?, grace).await?;
@@ -146,8 +148,8 @@ async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer<Valu
 
 async fn list_tokens(
     State(admin): Service,
-    Extension(own): Extension<ManageableTenants>,
-    Query(params): Query<AdminParameters>,
+    Extension(own): Extension<TenantsManageableByCaller>,
+    Query(params): Query<AdminQueryParameters>,
 ) -> Answer<TokenList> {
     Ok(Json(TokenList { tokens: admin.list_tokens(&own, params.tenant.as_deref()).await? }))
 }
@@ -155,9 +157,9 @@ async fn list_tokens(
 async fn create_token(
     State(admin): Service,
     Path(name): Path<String>,
-    Extension(by): Extension<AdminCaller>,
-    Extension(own): Extension<ManageableTenants>,
-    Query(params): Query<PutParameters>,
+    Extension(by): Extension<AdminCallerNameAndAddress>,
+    Extension(own): Extension<TenantsManageableByCaller>,
+    Query(params): Query<PutTenantOrTokenParameters>,
     body: Bytes,
 ) -> Answer<CreatedToken> {
     let caller = Caller { actor: &by.0, tenants: &own };
@@ -167,15 +169,15 @@ async fn create_token(
 async fn revoke_token(
     State(admin): Service,
     Path(name): Path<String>,
-    Extension(by): Extension<AdminCaller>,
-    Extension(own): Extension<ManageableTenants>,
-    Query(params): Query<RevokeParameters>,
-) -> Answer<Token> {
+    Extension(by): Extension<AdminCallerNameAndAddress>,
+    Extension(own): Extension<TenantsManageableByCaller>,
+    Query(params): Query<RevokeTokenParameters>,
+) -> Answer<AccessTokenDetails> {
     let caller = Caller { actor: &by.0, tenants: &own };
     Ok(Json(admin.revoke_token(caller, &name, params.tenants.as_deref()).await?))
 }
 
-async fn usage(State(admin): Service, Query(params): Query<AdminParameters>) -> Answer<UsageReport> {
+async fn usage(State(admin): Service, Query(params): Query<AdminQueryParameters>) -> Answer<UsageReport> {
     report(
         &admin,
         vec![params.tenant.as_deref().map(parse_tenant).transpose()?.as_ref()],
@@ -190,7 +192,7 @@ async fn report(
     admin: &AdminService,
     tenants: Vec<Option<&TenantId>>,
     reader: ReportAudience,
-    params: &AdminParameters,
+    params: &AdminQueryParameters,
 ) -> Answer<UsageReport> {
     let month = match &*params.month.to_ascii_lowercase() {
         "" | "this" => Month::from_day(admin.today()),
@@ -212,7 +214,7 @@ async fn report(
     Ok(Json(UsageReport { month: month.to_string(), rows, limits }))
 }
 
-async fn list_changes(State(admin): Service, Query(params): Query<AdminParameters>) -> Answer<ChangeList> {
+async fn list_changes(State(admin): Service, Query(params): Query<AdminQueryParameters>) -> Answer<AdminChangeList> {
     let end = (admin.deps.directory.version().unwrap_or(0) + 1).min(params.before.unwrap_or(u64::MAX));
     let versions = (end.saturating_sub(CHANGES_PER_PAGE).max(1)..end).rev();
     let mut listed = Vec::new();
@@ -226,12 +228,15 @@ async fn list_changes(State(admin): Service, Query(params): Query<AdminParameter
         };
         listed.push(AdminChange { version, at_ms, by, action });
     }
-    Ok(Json(ChangeList { changes: listed }))
+    Ok(Json(AdminChangeList { changes: listed }))
 }
 
-async fn repair(State(admin): Service, Extension(by): Extension<AdminCaller>) -> Answer<Repair> {
+async fn repair(
+    State(admin): Service,
+    Extension(by): Extension<AdminCallerNameAndAddress>,
+) -> Answer<AdminRepairResponse> {
     admin.copy_directory().await;
     let damage = admin.deps.directory.repair(&by.0).await?;
     admin.query_members::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;
-    Ok(Json(Repair { repaired: damage }))
+    Ok(Json(AdminRepairResponse { repaired: damage }))
 }

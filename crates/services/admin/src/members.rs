@@ -9,7 +9,7 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
 use flamelake_wire::admin::RefusedSender;
 use flamelake_wire::admin::TenantState;
-use flamelake_wire::cluster::{Health, RingReport};
+use flamelake_wire::cluster::{ClusterMemberHealth, RingReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -52,7 +52,7 @@ impl BroadcastHandler for AdminService {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
                 let version = BuildInfo::current().to_string();
                 let runbook = DIRECTORY_RUNBOOK.to_owned();
-                to_json(&Health {
+                to_json(&ClusterMemberHealth {
                     version,
                     directory_version: directory.version(),
                     problem,
@@ -107,7 +107,7 @@ impl AdminService {
             .flatten()
         {
             directory.apply(&mut directory.state.write(), snapshot);
-            directory.limits.lives().mark_initial_load_done();
+            directory.limits.lives().mark_earlier_removals_loaded();
         }
     }
 
@@ -135,7 +135,8 @@ impl AdminService {
     ) -> Result<(), StatusError> {
         // Refuse the change while a member runs a release without the admin API. That member would apply the default retention, and accept
         // requests of suspended tenants.
-        let answers = self.deps.members.broadcast::<Health>(BroadcastTopic::Admin, &MemberRequest::Health).await;
+        let answers =
+            self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await;
         if let Some((member, _)) = answers
             .iter()
             .find(|(_, answer)| answer.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
@@ -200,23 +201,23 @@ impl AdminService {
     pub(crate) async fn describe_members(&self, mut ring: RingReport) -> RingReport {
         let version = self.deps.directory.version();
         let mut answers = BTreeMap::from_iter(
-            self.deps.members.broadcast::<Health>(BroadcastTopic::Admin, &MemberRequest::Health).await,
+            self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await,
         );
-        let unwell = |problem: String| Health {
+        let unwell = |problem: String| ClusterMemberHealth {
             problem,
             runbook: "members.md#flamelakememberunhealthy".to_owned(),
-            ..Health::default()
+            ..ClusterMemberHealth::default()
         };
         for member in &mut ring.members {
             member.health = Some(match answers.remove(&member.id) {
-                Some(Ok(own)) if own.problem.is_empty() && own.directory_version < version => Health {
+                Some(Ok(own)) if own.problem.is_empty() && own.directory_version < version => ClusterMemberHealth {
                     problem: "the member's tenants and tokens are outdated: check that it uses the cluster's bucket"
                         .to_owned(),
                     ..own
                 },
                 Some(Ok(own)) => own,
                 Some(Err(error)) if error.code == ErrorCode::Unimplemented => {
-                    Health { version: "an earlier release".to_owned(), ..Health::default() }
+                    ClusterMemberHealth { version: "an earlier release".to_owned(), ..ClusterMemberHealth::default() }
                 }
                 Some(Err(error)) => unwell(error.message),
                 None => unwell("the member has stopped, or cannot reach etcd".to_owned()),

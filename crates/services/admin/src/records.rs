@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantLife;
-use flamelake_wire::admin::{Removal, TenantState};
+use flamelake_wire::admin::{TenantRemovalStatus, TenantState};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub(crate) struct TenantRecord {
     pub(crate) limits: BTreeMap<String, String>,
     /// The progress of the tenant's removal, or `None` if no removal was requested. The value is kept after the tenant's data has been
     /// erased, as proof of the erasure.
-    pub(crate) removal: Option<Removal>,
+    pub(crate) removal: Option<TenantRemovalStatus>,
     /// The tenants whose profiles were restored into this tenant, directly or indirectly. A key such as `acme@1` is a tenant's name and the
     /// number of earlier tenants with that name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

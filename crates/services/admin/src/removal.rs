@@ -2,7 +2,7 @@
 //! and can be repeated, so any compactor can continue after a crash.
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_object_storage::ObjectEntry;
+use flamelake_object_storage::StoredObjectMetadata;
 use flamelake_wire::admin::TenantState;
 use futures::future::try_join_all;
 use tracing::warn;
@@ -84,13 +84,13 @@ impl AdminService {
         self.change_tenant(BY, "logs purged and usage counted", tenant, &note).await
     }
 
-    async fn list_objects(&self, tenant: &TenantId) -> Result<Vec<ObjectEntry>, StatusError> {
+    async fn list_objects(&self, tenant: &TenantId) -> Result<Vec<StoredObjectMetadata>, StatusError> {
         let mut objects = Vec::new();
         for folder in FOLDERS {
             objects.extend(self.bucket.list(&format!("{folder}/{tenant}/")).await.map_err(to_status)?);
         }
         for index in INDEXES {
-            objects.extend(self.bucket.head(&format!("{index}/{tenant}")).await.map_err(to_status)?);
+            objects.extend(self.bucket.get_object_metadata(&format!("{index}/{tenant}")).await.map_err(to_status)?);
         }
         Ok(objects)
     }
@@ -117,7 +117,7 @@ impl AdminService {
             return Records::default();
         };
         receipt.done_at_ms = Some(self.now_ms());
-        receipt.kept = self.bucket.soft_delete_notice().map(str::to_owned);
+        receipt.kept = self.bucket.notice_if_deleted_objects_are_kept().map(str::to_owned);
         let without_tenant = |(name, token): (&String, &Option<TokenRecord>)| {
             let names_it = |token: &&TokenRecord| {
                 token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())

@@ -35,7 +35,7 @@ pub struct RestoreTargetDirectory {
 
 /// A request to prepare a tenant for receiving the profiles of a backup snapshot.
 #[derive(Debug)]
-pub struct RestoreAdmissionRequest<'a> {
+pub struct PrepareTargetTenantRequest<'a> {
     /// The tenant that receives the profiles.
     pub target: &'a TenantId,
     /// The settings that the target tenant had when the restore was planned. The request fails if the tenant was suspended, resumed or
@@ -78,7 +78,7 @@ impl RestoreTargetDirectory {
     #[boxed]
     pub async fn prepare_target_tenant(
         &self,
-        request: &RestoreAdmissionRequest<'_>,
+        request: &PrepareTargetTenantRequest<'_>,
     ) -> Result<TenantSettings, StatusError> {
         let target = request.target;
         if target.as_str() == ALL_TENANTS {
@@ -122,7 +122,7 @@ impl RestoreTargetDirectory {
 
     /// Returns a [`RestoredProfilesRecorder`] for the tenant `target`. It records which profiles were restored, so that they are not billed
     /// as newly pushed profiles.
-    pub fn new_restored_profiles_recorder(
+    pub fn new_billing_exemption_recorder(
         &self,
         target: TenantLife,
         catalog: Arc<CatalogStore>,
@@ -131,7 +131,7 @@ impl RestoreTargetDirectory {
     }
 }
 
-impl RestoreAdmissionRequest<'_> {
+impl PrepareTargetTenantRequest<'_> {
     /// Returns the new record of the tenant that receives the restored profiles. `known` is its current record, if it has one.
     fn apply(&self, known: Option<&TenantRecord>) -> Result<TenantRecord, StatusError> {
         let mut record = known.cloned().unwrap_or_default();

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::{StatusError, TenantId, TenantLife};
-use flamelake_wire::admin::{Removal, TenantState};
+use flamelake_wire::admin::{TenantRemovalStatus, TenantState};
 
 use crate::copy::TenantDirectoryCopy;
 use crate::records::{Records, TenantRecord, TokenRecord};
@@ -30,7 +30,7 @@ pub struct TenantDirectoryRollback<'a> {
 
 impl TenantDirectoryRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn build_restored_directory(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
+    pub fn build_restored_directory_with_notes(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {
@@ -40,7 +40,8 @@ impl TenantDirectoryRollback<'_> {
             } else {
                 // This record, such as `acme@0`, says that a tenant was erased and its name was reused. Leave it out if the restore undoes
                 // that erasure. Otherwise the restored tenant would be treated as a new, later tenant with the same name.
-                let is_undone = self.is_undone(&tenant) && number >= self.then.tenant_settings(&tenant).life_number();
+                let is_undone = self.is_undone(&tenant)
+                    && number >= self.then.tenant_settings(&tenant).count_earlier_tenants_with_same_name();
                 (!is_undone).then(|| now.clone())
             };
             records.tenants.extend(record.map(|record| (name.clone(), record)));
@@ -87,7 +88,7 @@ impl TenantDirectoryRollback<'_> {
             notes.push(format!(
                 "{tenant}: the tenant is being removed, and will be erased when its grace period ends. To keep it, restore with --undo tenant:{tenant}"
             ));
-            let removal = Removal { was_suspended: is_suspended, ..removal.clone() };
+            let removal = TenantRemovalStatus { was_suspended: is_suspended, ..removal.clone() };
             return Some(TenantRecord { state: now.state, removal: Some(removal), ..then });
         }
         if is_suspended {

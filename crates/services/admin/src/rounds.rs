@@ -168,7 +168,7 @@ impl AdminService {
         // that retention, and the new format makes them refuse the catalog. This is repeated daily because Flamelake 0.2.0 did not do it.
         self.record_outcome(
             "directory",
-            self.deps.catalog.upgrade_format_for_retention(tenant).await.map_err(to_status),
+            self.deps.catalog.upgrade_catalog_to_protect_retention(tenant).await.map_err(to_status),
         );
         self.count_days(tenant, meters, end_day).await
     }

@@ -17,7 +17,7 @@ pub struct TenantSettings(pub(crate) TenantRecord);
 
 impl TenantSettings {
     /// The tenant's life number, which counts the earlier tenants that had the same name.
-    pub fn life_number(&self) -> u64 {
+    pub fn count_earlier_tenants_with_same_name(&self) -> u64 {
         self.0.life
     }
 
@@ -42,14 +42,14 @@ impl TenantSettings {
     }
 
     /// The tenant's `retention_period` as text, if it was set through the admin API.
-    pub fn retention_text(&self) -> Option<&str> {
+    pub fn retention_period_as_text(&self) -> Option<&str> {
         self.0.limits.get("retention_period").map(String::as_str)
     }
 
     /// How long the tenant's data is kept, as single profiles or as hourly sums. `None` if it is kept for ever, or if the retention was not
     /// set through the admin API.
     pub fn retention(&self) -> Option<Duration> {
-        parse_duration(self.retention_text()?).filter(|period| !period.is_zero())?;
+        parse_duration(self.retention_period_as_text()?).filter(|period| !period.is_zero())?;
         TenantLimits::RETENTION_LIMIT_NAMES.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
     }
 

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use flamelake_config::{LimitsSource as _, TenantLimits, format_duration};
 use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId, TenantLife};
-use flamelake_wire::admin::{Limit, Removal, Tenant, TenantPatch, TenantRow, TenantState, Work};
+use flamelake_wire::admin::{
+    ServiceUsageCounters, TenantDetails, TenantLimitWithOrigin, TenantPatch, TenantRemovalStatus, TenantState,
+    TenantSummary,
+};
 use serde_json::Value;
 
 use crate::changes::to_status;
@@ -38,7 +41,7 @@ fn refuse<T>(why: String) -> Result<T, StatusError> {
 impl AdminService {
     /// Lists all tenants, or only one. The number of requests to the bucket does not grow with the number of tenants, except for the pages
     /// of one listing.
-    pub(crate) async fn list_tenants(&self, only: Option<&TenantId>) -> Result<Vec<TenantRow>, StatusError> {
+    pub(crate) async fn list_tenants(&self, only: Option<&TenantId>) -> Result<Vec<TenantSummary>, StatusError> {
         let directory = &self.deps.directory;
         let today = self.today();
         let stored = async {
@@ -85,7 +88,7 @@ impl AdminService {
         let row = |tenant: TenantId| {
             let TenantRecord { life, state, title, removal, .. } = directory.find_tenant(&tenant).unwrap_or_default();
             let limits = directory.limits.for_tenant(&tenant);
-            let mut work = Work::default();
+            let mut work = ServiceUsageCounters::default();
             meters
                 .remove(&TenantLife { tenant: tenant.clone(), number: life }.to_string())
                 .unwrap_or_default()
@@ -95,14 +98,14 @@ impl AdminService {
                 .last_refusal
                 .max(auth_refusals.remove(tenant.as_str()))
                 .filter(|refusal| refusal.0 >= self.now_ms() - REFUSED_MS);
-            TenantRow {
+            TenantSummary {
                 tenant: tenant.to_string(),
                 life,
                 title,
                 state,
                 stored_bytes: sizes.get(tenant.as_str()).copied().filter(|_| state < TenantState::Erasing),
                 max_stored_bytes: limits.max_stored_bytes.0,
-                retention_seconds: limits.total_retention().as_secs(),
+                retention_seconds: limits.longest_retention_period().as_secs(),
                 profiles_today: work.profiles,
                 bytes_today: work.bytes,
                 refused_today: work.refused.values().sum(),
@@ -114,17 +117,23 @@ impl AdminService {
         Ok(names.into_iter().map(row).collect())
     }
 
-    pub(crate) async fn show_tenant(&self, tenant: &TenantId) -> Result<Tenant, StatusError> {
+    pub(crate) async fn show_tenant(&self, tenant: &TenantId) -> Result<TenantDetails, StatusError> {
         let unknown = || StatusError::new(ErrorCode::NotFound, format!("the tenant {tenant} does not exist"));
         let row = self.list_tenants(Some(tenant)).await?.pop().ok_or_else(unknown)?;
         let pending = row.removal.as_ref().filter(|_| row.state == TenantState::Removing);
         let grace_left_ms = pending.map(|removal| removal.erase_at_ms.saturating_sub(self.now_ms()).max(0));
-        Ok(Tenant { row, limits: self.show_limits(tenant), grace_left_ms })
+        Ok(TenantDetails { row, limits: self.show_limits(tenant), grace_left_ms })
     }
 
-    pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<Limit> {
+    pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<TenantLimitWithOrigin> {
         let limits = self.deps.directory.limits.list_limits_with_sources(tenant).into_iter();
-        limits.map(|(name, value, source)| Limit { name: name.to_owned(), value, source: source.to_owned() }).collect()
+        limits
+            .map(|(name, value, source)| TenantLimitWithOrigin {
+                name: name.to_owned(),
+                value,
+                source: source.to_owned(),
+            })
+            .collect()
     }
 
     pub(crate) async fn change_tenant(
@@ -175,14 +184,14 @@ impl AdminService {
                 self.deps
                     .directory
                     .limits
-                    .check_api_limit(name, text.as_deref())
+                    .validate_limit_from_admin_api(name, text.as_deref())
                     .map_err(StatusError::invalid_argument)?,
                 text,
             );
         }
         let sets_retention =
             TenantLimits::RETENTION_LIMIT_NAMES.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
-        if sets_retention && !self.deps.catalog.can_upgrade_format_for_retention() {
+        if sets_retention && !self.deps.catalog.can_upgrade_catalog_to_protect_retention() {
             return refuse(
                 "cannot set a retention, because catalog.format-max allows a rollback to an older release, which would ignore it and delete the data: set the retention in runtime-config.file".to_owned(),
             );
@@ -210,7 +219,7 @@ impl AdminService {
             self.deps
                 .directory
                 .limits
-                .check_api_limits_together(tenant, &record.limits)
+                .validate_limit_combination_from_admin_api(tenant, &record.limits)
                 .map_err(StatusError::invalid_argument)
         };
         let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));
@@ -227,7 +236,7 @@ impl AdminService {
             // again at the tenant's next catalog commit or daily usage count.
             self.record_outcome(
                 "directory",
-                self.deps.catalog.upgrade_format_for_retention(tenant).await.map_err(to_status),
+                self.deps.catalog.upgrade_catalog_to_protect_retention(tenant).await.map_err(to_status),
             );
         }
         Ok(())
@@ -268,11 +277,11 @@ impl AdminService {
             if record.state < TenantState::Erasing && !is_repeated {
                 let now_ms = self.now_ms();
                 let was_suspended = record.state == TenantState::Suspended;
-                let first = Removal {
+                let first = TenantRemovalStatus {
                     requested_by: by.to_owned(),
                     requested_at_ms: now_ms,
                     was_suspended,
-                    ..Removal::default()
+                    ..TenantRemovalStatus::default()
                 };
                 let removal = record.removal.get_or_insert(first);
                 removal.erase_at_ms = now_ms.saturating_add(grace_ms);

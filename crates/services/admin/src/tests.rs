@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_auth::{AccessDirectory as _, RequestRecord, Right};
+use flamelake_auth::{Right, TenantAndTokenDirectory as _, TokenUseOrRefusalRecord};
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, TenantId};
 use flamelake_object_storage::Bucket;
@@ -135,7 +135,7 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     for (directory, endings) in [(running, 11), (open(&bucket), 0)] {
         directory.refresh().await.unwrap();
         assert_eq!(
-            (directory.life_of(&tenant).number, directory.limits.lives().count_removals(&tenant)),
+            (directory.life_of(&tenant).number, directory.limits.lives().count_removals_since_process_start(&tenant)),
             (11, endings)
         );
     }
@@ -146,7 +146,7 @@ fn strangers_do_not_displace_a_known_token() {
     let mut visits = AccessTracker::default();
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
         visits.note(
-            RequestRecord {
+            TokenUseOrRefusalRecord {
                 token,
                 sha256: "",
                 address: at_ms.to_string(),

@@ -3,7 +3,7 @@
 //! A token that an operator creates is stored under its name, so all operators share one namespace. A token that a customer creates is
 //! stored under its name, a tab and its hash, so it cannot collide with other tokens. A name cannot contain a tab.
 
-use flamelake_auth::TokenAuthor;
+use flamelake_auth::TokenCreatorKind;
 
 use crate::records::{Records, TokenRecord};
 
@@ -17,21 +17,21 @@ pub(crate) fn name_of(key: &str) -> &str {
     key.split_once(SEPARATOR).map_or(key, |(name, _)| name)
 }
 
-pub(crate) fn author_of(key: &str, token: &TokenRecord) -> TokenAuthor {
+pub(crate) fn author_of(key: &str, token: &TokenRecord) -> TokenCreatorKind {
     if key.contains(SEPARATOR) {
-        TokenAuthor::Customer
+        TokenCreatorKind::Customer
     } else if token.is_of_operator {
-        TokenAuthor::Operator
+        TokenCreatorKind::Operator
     } else {
-        TokenAuthor::Unknown
+        TokenCreatorKind::Unknown
     }
 }
 
 /// Returns an unambiguous label for a token, such as `ci@acme` for the token `ci` of the customer `acme`.
 pub(crate) fn to_label(key: &str, token: &TokenRecord) -> String {
     match author_of(key, token) {
-        TokenAuthor::Customer => format!("{}@{}", name_of(key), token.tenants.join(",")),
-        TokenAuthor::Operator | TokenAuthor::Unknown => key.to_owned(),
+        TokenCreatorKind::Customer => format!("{}@{}", name_of(key), token.tenants.join(",")),
+        TokenCreatorKind::Operator | TokenCreatorKind::Unknown => key.to_owned(),
     }
 }
 

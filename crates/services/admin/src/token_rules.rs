@@ -2,9 +2,9 @@
 //!
 //! For a customer, every rule looks only at the tokens of its own tenants. The exception is the hash, which must be unique.
 
-use flamelake_auth::FileToken;
+use flamelake_auth::TokensFileEntry;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError};
-use flamelake_rpc::ManageableTenants;
+use flamelake_rpc::TenantsManageableByCaller;
 use flamelake_wire::admin::TenantState;
 
 use crate::directory::{ALL_TENANTS, State};
@@ -33,7 +33,7 @@ pub(crate) struct TokenCreation<'a> {
 impl TokenCreation<'_> {
     /// Decides how the request changes the stored tokens, and returns the records to store. `file` has the tokens that are defined in
     /// `auth.tokens-file`.
-    pub(crate) fn decide(&self, state: &State, file: &[FileToken]) -> Result<Records, StatusError> {
+    pub(crate) fn decide(&self, state: &State, file: &[TokensFileEntry]) -> Result<Records, StatusError> {
         if !self.token.is_valid_at(self.token.created_at_ms) {
             return Err(self.refuse(ErrorCode::InvalidArgument, "it would expire in the past"));
         }
@@ -86,11 +86,11 @@ impl TokenCreation<'_> {
 
     /// Fails if the name is taken. An operator's token must not share its name with another operator's token or a line of the tokens file.
     /// A customer's token conflicts only with tokens for the same tenants.
-    fn check_name(&self, records: &Records, file: &[FileToken]) -> Result<(), StatusError> {
+    fn check_name(&self, records: &Records, file: &[TokensFileEntry]) -> Result<(), StatusError> {
         if self.token.is_of_operator && records.tokens.contains_key(self.name) {
             return Err(self.refuse(ErrorCode::AlreadyExists, "a different token has this name"));
         }
-        let is_in_the_way = |line: &FileToken| {
+        let is_in_the_way = |line: &TokensFileEntry| {
             let has_same_tenants = to_sorted_list(&line.grant.tenants) == self.token.tenants;
             *line.name == *self.name && (self.token.is_of_operator || has_same_tenants)
         };
@@ -101,7 +101,7 @@ impl TokenCreation<'_> {
     }
 
     /// Fails if another token has the same hash. An operator may reuse a hash from the tokens file, to move that token to the API.
-    fn check_hash(&self, state: &State, file: &[FileToken]) -> Result<(), StatusError> {
+    fn check_hash(&self, state: &State, file: &[TokensFileEntry]) -> Result<(), StatusError> {
         let is_in_file = file.iter().any(|line| line.sha256 == self.token.sha256);
         if state.keys_by_hash.contains_key(&self.token.sha256) || (is_in_file && !self.token.is_of_operator) {
             return Err(self.refuse(ErrorCode::AlreadyExists, "another token has this hash"));
@@ -147,7 +147,7 @@ pub(crate) fn refuse_creation(name: &str, code: ErrorCode, why: &str) -> StatusE
 /// the same name.
 pub(crate) fn find_token<'r>(
     records: &'r Records,
-    caller: &ManageableTenants,
+    caller: &TenantsManageableByCaller,
     name: &str,
     tenants: Option<&[String]>,
 ) -> Result<(&'r String, &'r TokenRecord), StatusError> {
@@ -174,7 +174,7 @@ pub(crate) fn find_token<'r>(
 }
 
 /// Whether the caller may see, create and revoke a token for these tenants.
-pub(crate) fn may_manage(ManageableTenants(own): &ManageableTenants, tenants: &[String]) -> bool {
+pub(crate) fn may_manage(TenantsManageableByCaller(own): &TenantsManageableByCaller, tenants: &[String]) -> bool {
     let Some(own) = own else { return true };
     tenants.iter().all(|name| name != ALL_TENANTS && own.iter().any(|tenant| tenant.as_str() == name))
 }
@@ -228,7 +228,7 @@ mod tests {
             apply(&mut state, &order("ci", tenant, is_of_operator)).unwrap();
         }
         let owner = |state: &State, caller: Option<&str>, tenants: Option<&[String]>| {
-            let caller = ManageableTenants(caller.map(|name| vec![TenantId::parse(name).unwrap()]));
+            let caller = TenantsManageableByCaller(caller.map(|name| vec![TenantId::parse(name).unwrap()]));
             let found = find_token(&state.records, &caller, "ci", tenants);
             found.map(|(_, token)| token.tenants[0].clone()).map_err(|error| error.code)
         };

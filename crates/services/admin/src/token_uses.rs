@@ -3,7 +3,7 @@
 
 use flamelake_api::roles::inquiry::{from_json, to_json};
 use flamelake_model::{DAY_MS, StatusError};
-use flamelake_object_storage::{ObjectEntry, StorageError};
+use flamelake_object_storage::{StorageError, StoredObjectMetadata};
 use futures::future::join_all;
 
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
@@ -23,7 +23,7 @@ impl AdminService {
         Ok(uses)
     }
 
-    async fn read_uses(&self, entries: &[ObjectEntry]) -> Result<LastTokenUses, StatusError> {
+    async fn read_uses(&self, entries: &[StoredObjectMetadata]) -> Result<LastTokenUses, StatusError> {
         let mut uses = LastTokenUses::new();
         for some in entries.chunks(REQUESTS_AT_ONCE) {
             let read = join_all(some.iter().map(|entry| self.bucket.get(&entry.key))).await;

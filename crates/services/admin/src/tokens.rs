@@ -1,9 +1,11 @@
 //! Creates, lists and revokes tokens. The rules are in [`token_rules`](crate::token_rules).
 
-use flamelake_auth::{FileToken, TokenAuthor, generate_token, hash_token};
+use flamelake_auth::{TokenCreatorKind, TokensFileEntry, generate_token, hash_token};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::ManageableTenants;
-use flamelake_wire::admin::{CreatedToken, ListedToken, Token, TokenRequest, TokenTimes};
+use flamelake_rpc::TenantsManageableByCaller;
+use flamelake_wire::admin::{
+    AccessTokenDetails, CreateTokenRequest, CreatedToken, ListedToken, TokenLifecycleTimestamps,
+};
 
 use crate::directory::{ALL_TENANTS, State, parse_grant};
 use crate::records::TokenRecord;
@@ -19,7 +21,7 @@ const NAME_BYTES_MAX: usize = 200;
 pub(crate) struct Caller<'a> {
     /// The caller's name and network address, for the audit trail.
     pub(crate) actor: &'a str,
-    pub(crate) tenants: &'a ManageableTenants,
+    pub(crate) tenants: &'a TenantsManageableByCaller,
 }
 
 impl AdminService {
@@ -29,7 +31,7 @@ impl AdminService {
         &self,
         caller: Caller<'_>,
         name: &str,
-        request: TokenRequest,
+        request: CreateTokenRequest,
         keeps_expiry: bool,
     ) -> Result<CreatedToken, StatusError> {
         let Some(token_file) = &self.deps.token_file else {
@@ -55,7 +57,7 @@ impl AdminService {
         check_request(caller, name, &token)?;
 
         let order = TokenCreation { name, token, has_chosen_hash: request.sha256.is_some(), keeps_expiry };
-        let file = token_file.list();
+        let file = token_file.list_tokens();
         let expiry = request.expires_at_ms.and_then(chrono::DateTime::from_timestamp_millis);
         let until = expiry.map(|at| format!(" until {at}")).unwrap_or_default();
         let action = format!("token {name}: create with {} for {}{until}", grant.rights, grant.tenants);
@@ -75,7 +77,7 @@ impl AdminService {
         caller: Caller<'_>,
         name: &str,
         tenants: Option<&str>,
-    ) -> Result<Token, StatusError> {
+    ) -> Result<AccessTokenDetails, StatusError> {
         let list = tenants.map(|tenants| to_sorted_list(&tenants));
         let decide = |state: &State| {
             let (key, known) = find_token(&state.records, caller.tenants, name, list.as_deref())?;
@@ -94,11 +96,11 @@ impl AdminService {
     /// listed.
     pub(crate) async fn list_tokens(
         &self,
-        own: &ManageableTenants,
+        own: &TenantsManageableByCaller,
         tenant: Option<&str>,
     ) -> Result<Vec<ListedToken>, StatusError> {
         let uses = self.collect_uses().await?;
-        let file = self.deps.token_file.as_ref().map(|file| file.list()).unwrap_or_default();
+        let file = self.deps.token_file.as_ref().map(|file| file.list_tokens()).unwrap_or_default();
         let state = self.deps.directory.state.read();
         state.check()?;
 
@@ -106,10 +108,10 @@ impl AdminService {
             let acts_for = |wanted: &str| tenants.iter().any(|name| name == wanted || name == ALL_TENANTS);
             may_manage(own, tenants) && tenant.is_none_or(acts_for)
         };
-        let with_use = |details: Token, sha256: &str, author: TokenAuthor| {
+        let with_use = |details: AccessTokenDetails, sha256: &str, author: TokenCreatorKind| {
             // Earlier releases recorded the last use of a token under the token's name. Tokens of different tenants can share a name, so
             // only operators may see these old records.
-            let sees_names = own.0.is_none() && author != TokenAuthor::Customer;
+            let sees_names = own.0.is_none() && author != TokenCreatorKind::Customer;
             let by_name = uses.get(&details.name).filter(|_| sees_names);
             let last = uses.get(&to_fingerprint(sha256)).or(by_name);
             // A use from before the token was created belongs to an older token.
@@ -124,34 +126,41 @@ impl AdminService {
             let author = author_of(key, token);
             // A token in the tokens file takes precedence over a customer's token with the same hash. Requests with that hash then do not
             // count as uses of the customer's token.
-            let is_shadowed = author == TokenAuthor::Customer && self.is_in_file(&token.sha256);
+            let is_shadowed = author == TokenCreatorKind::Customer && self.is_in_file(&token.sha256);
             let sha256 = if is_shadowed { "" } else { &token.sha256 };
             listed.push(with_use(self.show_token(name_of(key), token), sha256, author));
         }
         for line in file.iter().filter(|line| is_wanted(&to_sorted_list(&line.grant.tenants))) {
-            listed.push(with_use(show_line(line), &line.sha256, TokenAuthor::Operator));
+            listed.push(with_use(show_line(line), &line.sha256, TokenCreatorKind::Operator));
         }
         Ok(listed)
     }
 
     fn is_in_file(&self, sha256: &str) -> bool {
-        self.deps.token_file.as_ref().is_some_and(|file| file.has_hash(sha256))
+        self.deps.token_file.as_ref().is_some_and(|file| file.has_token_with_hash(sha256))
     }
 
-    fn show_token(&self, name: &str, token: &TokenRecord) -> Token {
+    fn show_token(&self, name: &str, token: &TokenRecord) -> AccessTokenDetails {
         let TokenRecord { tenants, rights, created_at_ms, expires_at_ms, revoked_at_ms, .. } = token.clone();
         let state = match expires_at_ms {
             _ if revoked_at_ms.is_some() => "revoked",
             Some(at_ms) if at_ms <= self.now_ms() => "expired",
             _ => "valid",
         };
-        let times = Some(TokenTimes { created_at_ms, expires_at_ms, revoked_at_ms });
-        Token { name: name.to_owned(), source: "api".to_owned(), state: state.to_owned(), tenants, rights, times }
+        let times = Some(TokenLifecycleTimestamps { created_at_ms, expires_at_ms, revoked_at_ms });
+        AccessTokenDetails {
+            name: name.to_owned(),
+            source: "api".to_owned(),
+            state: state.to_owned(),
+            tenants,
+            rights,
+            times,
+        }
     }
 }
 
-fn show_line(line: &FileToken) -> Token {
-    Token {
+fn show_line(line: &TokensFileEntry) -> AccessTokenDetails {
+    AccessTokenDetails {
         name: line.name.to_string(),
         source: "file".to_owned(),
         state: "valid".to_owned(),

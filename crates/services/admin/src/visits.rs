@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_auth::{RequestRecord, hash_token};
+use flamelake_auth::{TokenUseOrRefusalRecord, hash_token};
 use flamelake_model::HOUR_MS;
-use flamelake_wire::admin::{RefusedSender, Sender};
+use flamelake_wire::admin::{RefusedSender, RefusedSenderKey};
 
 const SENDERS_MAX: usize = 1000;
 const USES_MAX: usize = 200_000;
@@ -33,16 +33,16 @@ pub(crate) struct AccessTracker {
     /// The time and the client address of each token's last request, keyed by the hash of the token.
     uses: BTreeMap<String, (i64, String)>,
     /// For each refused client, the time of its last request and the number of its requests.
-    refused: BTreeMap<Sender, (i64, u64)>,
+    refused: BTreeMap<RefusedSenderKey, (i64, u64)>,
 }
 
 impl AccessTracker {
-    pub(crate) fn note(&mut self, visit: RequestRecord<'_>, now_ms: i64) {
+    pub(crate) fn note(&mut self, visit: TokenUseOrRefusalRecord<'_>, now_ms: i64) {
         let shorten = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
         if let Some(reason) = visit.refusal {
             let [token, address, tenant, reason] = [visit.token, &visit.address, visit.tenant, reason].map(shorten);
             self.add(RefusedSender {
-                sender: Sender { token, address, tenant, reason },
+                sender: RefusedSenderKey { token, address, tenant, reason },
                 last_at_ms: now_ms,
                 requests: 1,
             });

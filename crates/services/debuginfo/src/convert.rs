@@ -8,8 +8,8 @@ use std::sync::Arc;
 use addr2line::Context;
 use addr2line::gimli::{self, EndianSlice, RunTimeEndian};
 use bytes::Bytes;
-use flamelake_model::dwz::{DwzSupplementLink, attached_supplement, supplement_id};
-use flamelake_rpc::RequestMemory;
+use flamelake_model::dwz::{DwzSupplementLink, dwz_supplement_file_id, find_appended_dwz_supplement_file};
+use flamelake_rpc::RequestMemoryAccount;
 use hashbrown::{HashMap, HashSet};
 use object::{Object, ObjectKind, ObjectSection, ObjectSegment, ObjectSymbol, SegmentFlags, SymbolKind};
 
@@ -97,7 +97,7 @@ pub fn convert_elf_to_symbol_table(
     let mut unpacked = 0;
     let sections = debug_sections(&elf, &mut unpacked, unpacked_bytes_max)?;
     let link = link_of(&elf);
-    let supplement = link.as_ref().and_then(|link| open_supplement(attached_supplement(file)?, link));
+    let supplement = link.as_ref().and_then(|link| open_supplement(find_appended_dwz_supplement_file(file)?, link));
     let shared = supplement.map(|elf| debug_sections(&elf, &mut unpacked, unpacked_bytes_max)).transpose()?;
     let missing_supplement = link.filter(|_| shared.is_none());
     let endian = if elf.is_little_endian() { RunTimeEndian::Little } else { RunTimeEndian::Big };
@@ -141,7 +141,7 @@ fn link_of(elf: &object::File<'_>) -> Option<DwzSupplementLink> {
 fn open_supplement<'a>(file: &'a [u8], link: &DwzSupplementLink) -> Option<object::File<'a>> {
     let elf = object::File::parse(file).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
-    (supplement_id(debug_sup, elf.build_id().ok().flatten())? == link.id).then_some(elf)
+    (dwz_supplement_file_id(debug_sup, elf.build_id().ok().flatten())? == link.id).then_some(elf)
 }
 
 fn layout(elf: &object::File<'_>) -> BinaryLayout {
@@ -175,7 +175,7 @@ fn debug_sections<'a>(
 }
 
 fn charge_memory(bytes: u64) -> Result<(), SymbolTableConversionError> {
-    RequestMemory::current()
+    RequestMemoryAccount::current()
         .reserve_bytes(usize::try_from(bytes).unwrap_or(usize::MAX))
         .map_err(SymbolTableConversionError::Memory)
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_config::mask_url_credentials;
 use flamelake_model::TenantId;
-use flamelake_model::dwz::attach_supplement;
-use flamelake_outgoing::{HttpOptions, Redirects, read_at_most};
+use flamelake_model::dwz::append_dwz_supplement_file;
+use flamelake_outgoing::{HttpOptions, RedirectPolicy, read_body_within_limit};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::mpsc;
@@ -111,8 +111,9 @@ impl DebuginfodClient {
         queue: mpsc::Receiver<FetchRequest>,
     ) -> Self {
         // Follow redirects within the same origin, because a debuginfod server may store a file under another name.
-        let options = HttpOptions { redirects: Redirects::SameOrigin, ..HttpOptions::new(config.debuginfod_timeout) };
-        let http = options.build().expect("a client that does not need TLS can always be built");
+        let options =
+            HttpOptions { redirects: RedirectPolicy::SameOrigin, ..HttpOptions::new(config.debuginfod_timeout) };
+        let http = options.build_client().expect("a client that does not need TLS can always be built");
         Self { http, config, store, clock, known, metrics, queue }
     }
 
@@ -170,7 +171,7 @@ impl DebuginfodClient {
         let Some(id) = supplement_link(&file).and_then(|link| BuildId::parse(&link.id)) else { return Ok(file) };
         let Some(supplement) = self.file(&url_of(server, &id, "debuginfo")).await? else { return Ok(file) };
         let mut file = Vec::from(file);
-        attach_supplement(&mut file, &supplement);
+        append_dwz_supplement_file(&mut file, &supplement);
         Ok(file.into())
     }
 
@@ -186,7 +187,7 @@ impl DebuginfodClient {
             return Err(FetchError::Status { url: mask_url_credentials(url), status });
         }
         let max = self.config.file_bytes_max;
-        let file = read_at_most(&mut response, max.as_usize()).await.map_err(http)?;
+        let file = read_body_within_limit(&mut response, max.as_usize()).await.map_err(http)?;
         let file = file.ok_or_else(|| FetchError::TooLarge { url: mask_url_credentials(url), max: max.0 })?;
         Ok(Some(file.into()))
     }

@@ -6,7 +6,7 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_rpc::{HttpError, TenancyMode};
 use futures::StreamExt as _;
 use http::{HeaderMap, StatusCode};
 
@@ -19,7 +19,7 @@ const OFFSET: &str = "upload-offset";
 
 impl DebugInfoUploads {
     /// The routes on the public port.
-    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: TenancyMode) -> Router {
         let route = post(receive).head(offset);
         Router::new()
             .route("/debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}", route)
@@ -28,7 +28,7 @@ impl DebugInfoUploads {
 }
 
 async fn receive(
-    State((uploads, tenancy)): State<(DebugInfoUploads, Tenancy)>,
+    State((uploads, tenancy)): State<(DebugInfoUploads, TenancyMode)>,
     Path(id): Path<String>,
     headers: HeaderMap,
     body: Body,
@@ -43,7 +43,7 @@ async fn receive(
             .ok_or_else(|| StatusError::invalid_argument("the header Upload-Offset must be a number of bytes"))?,
     };
     let mut body = body.into_data_stream();
-    let received = uploads.receive(tenants.single_for_write()?, &id, offset, &mut body).await;
+    let received = uploads.receive(tenants.single_tenant_for_write()?, &id, offset, &mut body).await;
     if received.is_err() {
         // Drain the body. Otherwise a client that is still sending would see a broken connection instead of the error.
         let mut rest = DISCARDED_BYTES_MAX;
@@ -55,12 +55,12 @@ async fn receive(
 }
 
 async fn offset(
-    State((uploads, tenancy)): State<(DebugInfoUploads, Tenancy)>,
+    State((uploads, tenancy)): State<(DebugInfoUploads, TenancyMode)>,
     Path(id): Path<String>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let bytes = uploads.offset(tenants.single_for_write()?, &id).await.map_err(to_http_error)?;
+    let bytes = uploads.offset(tenants.single_tenant_for_write()?, &id).await.map_err(to_http_error)?;
     Ok((StatusCode::OK, [(OFFSET, bytes.to_string())]).into_response())
 }
 

@@ -24,8 +24,8 @@ mod uses;
 pub use config::SymbolizerConfig;
 pub use convert::read_elf_build_id;
 pub use debuginfod::DebuginfodClient;
-pub use names::QuerySymbolTables;
-pub use source::SymbolisedSource;
+pub use names::SymbolTablesSeenByQuery;
+pub use source::SymbolisedProfileSource;
 pub use symboliser::{Symboliser, SymboliserDeps};
 pub use upload::DebugInfoUploads;
 

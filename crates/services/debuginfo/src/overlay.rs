@@ -6,10 +6,11 @@
 
 use std::sync::Arc;
 
-use flamelake_query_engine::CacheValue;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
+use flamelake_query_engine::CacheableQueryResult;
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::{
-    FunctionView, LineView, LocationView, MappingView, SymbolSource, SymbolTableId, name_unsymbolised_frame,
+    FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId,
+    name_unsymbolised_frame,
 };
 use hashbrown::HashMap;
 
@@ -43,7 +44,7 @@ pub(crate) struct NameLayer {
     /// The locations, indexed by id. An entry is `None` until a stack uses that location.
     locations: Vec<Option<Location>>,
     /// The frames of the resolved locations.
-    lines: Vec<LineView>,
+    lines: Vec<FunctionAndLineNumber>,
     /// The names that each location adds to a call path, outermost first.
     path_names: Vec<u32>,
     /// For each mapping, whether a symbol table has resolved any of its addresses.
@@ -108,7 +109,7 @@ impl Default for NameLayer {
     }
 }
 
-impl CacheValue for NameLayer {
+impl CacheableQueryResult for NameLayer {
     fn own_bytes(&self) -> usize {
         let lists = [
             size_of_val(&self.functions[..]),
@@ -170,7 +171,7 @@ impl NameLayer {
             self.functions.push(function);
         }
         let start = if self.is_resolved(at) { self.get(at.location).lines[0] } else { self.lines.len() as u32 };
-        self.lines.push(LineView { function: self.first_function + own, line: frame.line.into() });
+        self.lines.push(FunctionAndLineNumber { function: self.first_function + own, line: frame.line.into() });
         let lines = [start, self.lines.len() as u32];
         self.locations[at.location as usize] = Some(Location { lines, ..Location::default() });
         if self.named_mappings.len() <= at.mapping as usize {
@@ -196,7 +197,7 @@ impl NameLayer {
             let node = (path[0]..path[1]).fold(above, |node, at| self.child(node, self.path_names[at as usize]));
             self.stack_nodes.push(node);
             self.is_unnamed.push(self.is_unnamed[parent] && !has_function);
-            if (stack as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
+            if (stack as usize).is_multiple_of(LOOP_ITERATIONS_BETWEEN_YIELDS) {
                 yield_to_other_tasks().await;
             }
         }
@@ -205,7 +206,8 @@ impl NameLayer {
     }
 
     fn add_path(&mut self, base: &dyn SymbolSource, at: NewLocation) {
-        let own_name = |line: &LineView| self.functions[(line.function - self.first_function) as usize].name;
+        let own_name =
+            |line: &FunctionAndLineNumber| self.functions[(line.function - self.first_function) as usize].name;
         let mut names = Vec::from_iter(self.lines_of(at.location).iter().map(own_name));
         names
             .extend(base.location(at.location).lines.iter().map(|line| self.intern(base.function(line.function).name)));
@@ -249,7 +251,7 @@ impl NameLayer {
         self.locations.get(location as usize).copied().flatten().unwrap_or_default()
     }
 
-    fn lines_of(&self, location: u32) -> &[LineView] {
+    fn lines_of(&self, location: u32) -> &[FunctionAndLineNumber] {
         let [start, end] = self.get(location).lines;
         &self.lines[start as usize..end as usize]
     }

@@ -1,7 +1,7 @@
 //! The RPC methods of `debuginfo.v1alpha1.DebuginfoService` (docs/compatibility/wire.md#debug-information-uploads).
 
 use flamelake_api::debuginfo::v1alpha1 as v1;
-use flamelake_rpc::{Idempotent, RpcRouter};
+use flamelake_rpc::{MethodIdempotence, RpcRouter};
 
 use crate::DebugInfoUploads;
 
@@ -20,38 +20,45 @@ impl DebugInfoUploads {
         let finished = self.clone();
         let list = self.clone();
         let delete = self.clone();
-        let router =
-            RpcRouter::new()
-                .unary(method!("ShouldInitiateUpload"), Idempotent::No, move |context, request| {
-                    let uploads = should.clone();
-                    async move {
-                        uploads.should_initiate(context.tenants.single_for_read("debug information")?, request).await
-                    }
-                })
-                .unary(method!("UploadFinished"), Idempotent::No, move |context, request: v1::UploadFinishedRequest| {
+        let router = RpcRouter::new()
+            .with_unary_method(method!("ShouldInitiateUpload"), MethodIdempotence::No, move |context, request| {
+                let uploads = should.clone();
+                async move {
+                    uploads.should_initiate(context.tenants.single_tenant_for_read("debug information")?, request).await
+                }
+            })
+            .with_unary_method(
+                method!("UploadFinished"),
+                MethodIdempotence::No,
+                move |context, request: v1::UploadFinishedRequest| {
                     let uploads = finished.clone();
                     async move {
                         uploads
-                            .finish(context.tenants.single_for_read("debug information")?, &request.gnu_build_id)
+                            .finish(context.tenants.single_tenant_for_read("debug information")?, &request.gnu_build_id)
                             .await
                     }
-                })
-                .unary(method!("ListDebuginfo"), Idempotent::Yes, move |context, _: v1::ListDebuginfoRequest| {
+                },
+            )
+            .with_unary_method(
+                method!("ListDebuginfo"),
+                MethodIdempotence::Yes,
+                move |context, _: v1::ListDebuginfoRequest| {
                     let uploads = list.clone();
-                    async move { uploads.list(context.tenants.single_for_read("debug information")?).await }
-                })
-                .unary(
-                    method!("DeleteDebuginfo"),
-                    Idempotent::No,
-                    move |context, request: v1::DeleteDebuginfoRequest| {
-                        let uploads = delete.clone();
-                        async move {
-                            uploads
-                                .delete(context.tenants.single_for_read("debug information")?, &request.gnu_build_id)
-                                .await
-                        }
-                    },
-                );
+                    async move { uploads.list(context.tenants.single_tenant_for_read("debug information")?).await }
+                },
+            )
+            .with_unary_method(
+                method!("DeleteDebuginfo"),
+                MethodIdempotence::No,
+                move |context, request: v1::DeleteDebuginfoRequest| {
+                    let uploads = delete.clone();
+                    async move {
+                        uploads
+                            .delete(context.tenants.single_tenant_for_read("debug information")?, &request.gnu_build_id)
+                            .await
+                    }
+                },
+            );
         [
             method!("ShouldInitiateUpload"),
             method!("UploadFinished"),
@@ -59,6 +66,6 @@ impl DebugInfoUploads {
             method!("DeleteDebuginfo"),
         ]
         .into_iter()
-        .fold(router, |router, path| router.body_limit(path, MESSAGE_BYTES_MAX))
+        .fold(router, |router, path| router.with_body_size_limit(path, MESSAGE_BYTES_MAX))
     }
 }

@@ -5,39 +5,44 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_query_engine::{
-    BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, QueryCache, SourceError, for_each_function,
+    BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError,
+    ResultCacheHandleForQuery, for_each_function,
 };
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{SymbolSource, name_unsymbolised_frame};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
-use crate::names::{QuerySymbolTables, TableList};
+use crate::names::{SymbolTablesSeenByQuery, TableList};
 use crate::overlay::{NameLayer, NewLocation, Overlay};
 use crate::symboliser::{LoadedTable, Symboliser};
 use crate::table::FrameView;
 
 /// A [`ProfileSource`] whose symbols include names for native addresses, where debug information is available.
-pub struct SymbolisedSource<'a> {
+pub struct SymbolisedProfileSource<'a> {
     source: &'a dyn ProfileSource,
-    names: &'a QuerySymbolTables,
-    cache: &'a QueryCache,
+    names: &'a SymbolTablesSeenByQuery,
+    cache: &'a ResultCacheHandleForQuery,
     /// The partitions with native addresses that have no function names yet, by partition number. A partition holds the data of one
     /// service.
     native: OnceLock<HashMap<u32, PartitionInfo>>,
 }
 
-impl std::fmt::Debug for SymbolisedSource<'_> {
+impl std::fmt::Debug for SymbolisedProfileSource<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Symbolised").field("source", &self.source.name()).finish_non_exhaustive()
     }
 }
 
-impl<'a> SymbolisedSource<'a> {
+impl<'a> SymbolisedProfileSource<'a> {
     /// Wraps a source for one query.
-    pub fn new(source: &'a dyn ProfileSource, symbol_tables: &'a QuerySymbolTables, cache: &'a QueryCache) -> Self {
+    pub fn new(
+        source: &'a dyn ProfileSource,
+        symbol_tables: &'a SymbolTablesSeenByQuery,
+        cache: &'a ResultCacheHandleForQuery,
+    ) -> Self {
         Self { source, names: symbol_tables, cache, native: OnceLock::new() }
     }
 
@@ -49,13 +54,13 @@ impl<'a> SymbolisedSource<'a> {
         self.native.get_or_init(find).get(&part)
     }
 
-    async fn find_tables(&self, part: u32) -> Result<TableList, SourceError> {
+    async fn find_tables(&self, part: u32) -> Result<TableList, ProfileSourceError> {
         let Some(partition) = self.native(part) else { return Ok(TableList::default()) };
         Ok(self.names.find_tables(&partition.native_build_ids).await?)
     }
 
-    async fn overlay(&self, part: u32, tables: &TableList) -> Result<Overlay, SourceError> {
-        let base = self.source.symbols(part, SymbolDetail::Locations).await?;
+    async fn overlay(&self, part: u32, tables: &TableList) -> Result<Overlay, ProfileSourceError> {
+        let base = self.source.symbols(part, SymbolDetailLevel::Locations).await?;
         // Choose the key under which the resolved names are cached. The symbols of a block get a new id whenever they are decoded, so use
         // the block's id. For rows in an ingester's memory, use the id of their symbols, which stays the same across flushes.
         let key = match self.native(part).and_then(|partition| partition.rows_id) {
@@ -78,7 +83,7 @@ impl<'a> SymbolisedSource<'a> {
         layer: &mut NameLayer,
         base: &dyn SymbolSource,
         tables: &TableList,
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let Some(symboliser) = &self.names.symboliser else { return Ok(()) };
         let locations = layer.find_new_locations(base);
         let mut by_id: BTreeMap<BuildId, Vec<NewLocation>> = BTreeMap::new();
@@ -106,7 +111,7 @@ async fn resolve(
     base: &dyn SymbolSource,
     locations: &[NewLocation],
     layer: &mut NameLayer,
-) -> Result<(), SourceError> {
+) -> Result<(), ProfileSourceError> {
     let address = |at: &NewLocation| {
         let in_file = table.layout.address_in_file(at.address, &base.mapping(at.mapping));
         // No address range of a symbol table contains `u64::MAX`, so an address outside the file stays unresolved.
@@ -126,7 +131,7 @@ async fn resolve(
 }
 
 #[async_trait]
-impl ProfileSource for SymbolisedSource<'_> {
+impl ProfileSource for SymbolisedProfileSource<'_> {
     fn name(&self) -> String {
         self.source.name()
     }
@@ -139,7 +144,7 @@ impl ProfileSource for SymbolisedSource<'_> {
         self.source.partitions()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         self.source.series(part).await
     }
 
@@ -150,7 +155,7 @@ impl ProfileSource for SymbolisedSource<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source.profiles(part, series, from, to, sink).await
     }
 
@@ -160,9 +165,9 @@ impl ProfileSource for SymbolisedSource<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source.samples(part, series, from, to, columns, sink).await
     }
 
@@ -173,11 +178,11 @@ impl ProfileSource for SymbolisedSource<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source.summed(part, series, from, to, sink).await
     }
 
-    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         let tables = self.find_tables(part).await?;
         if tables.0.is_empty() {
             return self.source.symbols(part, detail).await;
@@ -185,7 +190,7 @@ impl ProfileSource for SymbolisedSource<'_> {
         Ok(Arc::new(self.overlay(part, &tables).await?))
     }
 
-    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
+    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, ProfileSourceError> {
         Ok(self.find_tables(part).await?.version())
     }
 
@@ -193,11 +198,11 @@ impl ProfileSource for SymbolisedSource<'_> {
         &self,
         part: u32,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         if self.names.symboliser.is_none() || self.native(part).is_none() {
             return self.source.functions(part, sink).await;
         }
-        let symbols = self.symbols(part, SymbolDetail::Locations).await?;
+        let symbols = self.symbols(part, SymbolDetailLevel::Locations).await?;
         for_each_function(&*symbols, sink).await;
         Ok(())
     }

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{SourceMapLookup, SourceMaps};
 use flamelake_model::source_map::{ScriptFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_rpc::RequestMemory;
+use flamelake_rpc::RequestMemoryAccount;
 use percent_encoding::percent_decode_str;
 
 use self::declarations::Declaration;
@@ -63,7 +63,9 @@ pub(crate) fn convert(file: &[u8]) -> Result<ConvertedSymbolTable, SymbolTableCo
             max: MAP_BYTES_MAX as u64,
         });
     }
-    RequestMemory::current().reserve_bytes(MEMORY_PER_BYTE * file.len()).map_err(SymbolTableConversionError::Memory)?;
+    RequestMemoryAccount::current()
+        .reserve_bytes(MEMORY_PER_BYTE * file.len())
+        .map_err(SymbolTableConversionError::Memory)?;
     let map = SourceMap::parse(without_mark(file))?;
     let mut writer = TableWriter::new()?;
     for (at, position) in map.positions.iter().enumerate() {

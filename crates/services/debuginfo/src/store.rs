@@ -313,5 +313,5 @@ fn json(value: &impl Serialize) -> Vec<u8> {
 }
 
 fn status(error: StorageError) -> StatusError {
-    StatusError::from_coded(&error)
+    StatusError::from_error_with_code(&error)
 }

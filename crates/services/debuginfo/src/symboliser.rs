@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife, TenantLives};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::metrics::start_at_zero;
+use flamelake_runtime::metrics::init_counters_to_zero;
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -97,8 +97,8 @@ impl Symboliser {
         let store = Store::new(deps.bucket);
         let clock = deps.clock;
         let metrics = Metrics::register(&deps.registry);
-        start_at_zero(&metrics.addresses, &["named", "unknown"]);
-        start_at_zero(&metrics.debuginfod, &["found", "absent", "failed"]);
+        init_counters_to_zero(&metrics.addresses, &["named", "unknown"]);
+        init_counters_to_zero(&metrics.debuginfod, &["found", "absent", "failed"]);
         let known =
             TableListingCache::new(store.clone(), Arc::clone(&clock), deps.lives.clone(), config.refresh_interval);
         let (fetch_queue, receiver) = debuginfod::fetch_queue(config).unzip();

@@ -7,7 +7,7 @@ use flamelake_api::debuginfo::v1alpha1 as v1;
 use flamelake_model::source_map::source_map_content_hash;
 use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
-use flamelake_rpc::RequestMemory;
+use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
 use futures::{Stream, StreamExt as _};
 use tokio::sync::Semaphore;
@@ -141,7 +141,7 @@ impl DebugInfoUploads {
                 part.extend_from_slice(&bytes.split_to(bytes.len().min(PART_BYTES - part.len())));
                 if part.len() == PART_BYTES {
                     self.store.put_part(tenant, &id, at, part.split().freeze()).await?;
-                    RequestMemory::current().release(PART_BYTES);
+                    RequestMemoryAccount::current().release_bytes(PART_BYTES);
                     at += PART_BYTES as u64;
                 }
             }
@@ -189,7 +189,7 @@ impl DebugInfoUploads {
         upload: PendingUpload,
     ) -> Result<(StoredTable, Bytes), StatusError> {
         let _turn = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
-        let memory = RequestMemory::current();
+        let memory = RequestMemoryAccount::current();
         memory.reserve_bytes(usize::try_from(listed.bytes()).unwrap_or(usize::MAX))?;
         let file = self.store.read_file(tenant, id, listed).await?;
         if upload.file.is_map_with_content_id() && source_map_content_hash(&file) != upload.file.otel_file_id {
@@ -210,11 +210,13 @@ impl DebugInfoUploads {
         let converted = match converted {
             Ok(converted) => converted,
             // The failure is temporary, so keep the upload. The client can finish it later.
-            Err(error) if error.code() == ErrorCode::Unavailable => return Err(StatusError::from_coded(&error)),
+            Err(error) if error.code() == ErrorCode::Unavailable => {
+                return Err(StatusError::from_error_with_code(&error));
+            }
             Err(error) => {
                 // This file can never be converted. Delete it, so that the next upload starts from scratch.
                 self.store.drop_upload(tenant, id, listed).await?;
-                return Err(StatusError::from_coded(&error));
+                return Err(StatusError::from_error_with_code(&error));
             }
         };
         let PendingUpload { file, started_at_ms } = upload;

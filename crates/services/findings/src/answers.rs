@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 
 use flamelake_analysis::finding::{
-    Checked, Finding, FindingKind, FindingList, FindingState, Release, ReleaseList, Verdict,
+    Finding, FindingCheckProgress, FindingKind, FindingList, FindingState, Release, ReleaseList, ReleaseVerdict,
 };
-use flamelake_analysis::watch::{DetectableLeaks, RELEASE_PASS_AGE_MIN_MS, TimeSpan};
+use flamelake_analysis::watch::{DetectableLeaks, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, TimeSpan};
 use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
@@ -68,7 +68,7 @@ impl FindingsService {
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
         fold_advice(&mut document.findings);
-        document.findings.iter_mut().for_each(|stored| stored.finding.set_price(&prices));
+        document.findings.iter_mut().for_each(|stored| stored.finding.set_yearly_cost(&prices));
         Ok(document)
     }
 
@@ -93,18 +93,18 @@ impl FindingsService {
         Ok(FindingList { findings, total, checked, price_note: prices.describe_assumed_prices(), prices })
     }
 
-    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> Checked {
+    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingCheckProgress {
         let census = document.census.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
         // with.
         let is_first = |release: &Release| {
             let mut others = document.releases.iter().map(|stored| &stored.release);
-            release.verdict == Verdict::NotJudged
+            release.verdict == ReleaseVerdict::NotJudged
                 && !others.any(|it| it.service == release.service && it.since_ms < release.since_ms)
         };
         let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
-        let pending = || recent().filter(|release| release.verdict == Verdict::Pending);
+        let pending = || recent().filter(|release| release.verdict == ReleaseVerdict::Pending);
         // A release can start in several environments at different times. Its verdict has to wait until the release has run long enough in
         // the environment where it started last.
         let newest_start_ms =
@@ -116,16 +116,20 @@ impl FindingsService {
                 _ => None,
             })
         };
-        let mut checked = Checked {
+        let mut checked = FindingCheckProgress {
             enabled: self.deps.limits.for_tenant(tenant).findings_enabled,
             until_ms: document.census.map(|census| census.until_ms),
             services: census.services,
             services_with_versions: census.with_versions,
             services_with_memory: census.with_memory,
-            releases_judged: recent().filter(|it| matches!(it.verdict, Verdict::Pass | Verdict::Fail)).count(),
-            releases_not_judged: recent().filter(|it| it.verdict == Verdict::NotJudged && !is_first(it)).count(),
+            releases_judged: recent()
+                .filter(|it| matches!(it.verdict, ReleaseVerdict::Pass | ReleaseVerdict::Fail))
+                .count(),
+            releases_not_judged: recent().filter(|it| it.verdict == ReleaseVerdict::NotJudged && !is_first(it)).count(),
             releases_too_early: pending().count(),
-            releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_PASS_AGE_MIN_MS).max(),
+            releases_ready_ms: pending()
+                .map(|release| newest_start_ms(release) + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS)
+                .max(),
             leaks_checked: coverages().filter(|coverage| *coverage >= DetectableLeaks::Steep).count(),
             leaks_only_steep: coverages().filter(|coverage| *coverage == DetectableLeaks::Steep).count(),
             leaks_too_early: leaks_ready_ms().count(),
@@ -183,28 +187,29 @@ impl FindingsService {
         };
         if !is_watched(&reader.limits, service) {
             let reason = "The service is not watched for findings, because findings.enabled is false or findings.ignored-services excludes it.";
-            return Ok(Some(release(Verdict::NotJudged, reason)));
+            return Ok(Some(release(ReleaseVerdict::NotJudged, reason)));
         }
         let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);
         let labels = reader.limits.findings_version_labels.join(", ");
         let found = match reader.list_services(&select_service(service), week).await?.remove(service) {
-            None => release(Verdict::Pending, "The service has no profiles in the last seven days."),
+            None => release(ReleaseVerdict::Pending, "The service has no profiles in the last seven days."),
             Some(inventory) if inventory.version_label.is_none() => release(
-                Verdict::NotJudged,
+                ReleaseVerdict::NotJudged,
                 &format!("The service has no version label: add one of {labels} to its profiles."),
             ),
-            Some(inventory) if inventory.rollouts.is_empty() => {
-                release(Verdict::NotJudged, "The service has no profiles of CPU time or allocations with a version.")
-            }
+            Some(inventory) if inventory.rollouts.is_empty() => release(
+                ReleaseVerdict::NotJudged,
+                "The service has no profiles of CPU time or allocations with a version.",
+            ),
             Some(inventory) if version.is_some_and(|version| inventory.rollouts.iter().any(|it| it.0 == version)) => {
                 release(
-                    Verdict::Pending,
+                    ReleaseVerdict::Pending,
                     "The watch has not checked this version yet. If it no longer runs, request a refresh.",
                 )
             }
-            Some(_) => release(Verdict::Pending, "No profile has this version yet."),
+            Some(_) => release(ReleaseVerdict::Pending, "No profile has this version yet."),
         };
-        Ok(Some(found).filter(|found| version.is_some() || found.verdict == Verdict::NotJudged))
+        Ok(Some(found).filter(|found| version.is_some() || found.verdict == ReleaseVerdict::NotJudged))
     }
 
     /// Hides a finding, or shows it again.
@@ -226,7 +231,7 @@ impl FindingsService {
         };
         let (document, mut finding) = self.store.change(tenant, change).await?;
         self.update_open_gauge(tenant, &document);
-        finding.set_price(&self.prices(tenant));
+        finding.set_yearly_cost(&self.prices(tenant));
         Ok(finding)
     }
 }

@@ -56,7 +56,7 @@ impl FindingsService {
             }
         }
         post.truncate(if format == WebhookFormat::Slack { CHAT_FINDINGS_MAX } else { usize::MAX });
-        post.iter_mut().for_each(|finding| finding.set_price(&prices));
+        post.iter_mut().for_each(|finding| finding.set_yearly_cost(&prices));
         post
     }
 

@@ -7,8 +7,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, Verdict};
-use flamelake_analysis::watch::{DetectableLeaks, REGRESSION_HISTORY_MS, RELEASE_PASS_AGE_MIN_MS, RegressionOnset};
+use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
+use flamelake_analysis::watch::{
+    DetectableLeaks, REGRESSION_HISTORY_MS, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, RegressionOnset,
+};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -198,12 +200,13 @@ impl FindingsDocument {
         // Never replace a release's final verdict with an undecided one. The profiles behind the verdict may have expired since, or the new
         // result may come from a check that began earlier.
         let is_judged = |release: &Release| {
-            release.verdict.is_final() || release.environments.iter().any(|environment| environment.verdict.is_final())
+            release.verdict.has_passed_or_failed()
+                || release.environments.iter().any(|environment| environment.verdict.has_passed_or_failed())
         };
         if self.find_release(service, version).is_some_and(|old| is_judged(&old.release)) && !is_judged(&new.release) {
             return;
         }
-        if *verdict == Verdict::Pass {
+        if *verdict == ReleaseVerdict::Pass {
             let id = finding_id(FindingKind::Regression, service, version);
             self.findings.retain(|stored| stored.finding.id != id);
         }
@@ -250,9 +253,9 @@ impl FindingsDocument {
         }
         // A finding or release is also derived from earlier profiles, with which it was compared. So extend its time range into the past.
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
-            selector.may_match_label(label_name::SERVICE_NAME, service)
+            selector.may_match_series_with_label(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
-                && from_ms - REGRESSION_HISTORY_MS - RELEASE_PASS_AGE_MIN_MS <= range.end().0
+                && from_ms - REGRESSION_HISTORY_MS - RELEASE_RUNTIME_BEFORE_PASS_MIN_MS <= range.end().0
         };
         self.findings
             .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
@@ -262,11 +265,15 @@ impl FindingsDocument {
             let latest_ms = release.environments.last().map_or(release.since_ms, |environment| environment.since_ms);
             // If the finding of a failed release was dropped, drop the release too. The release's `reason` text repeats the function name
             // from that finding.
-            let has_lost_finding = release.verdict == Verdict::Fail
-                && selector.may_match_label(label_name::SERVICE_NAME, &release.service)
+            let has_lost_finding = release.verdict == ReleaseVerdict::Fail
+                && selector.may_match_series_with_label(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);
             !has_lost_finding
-                && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + RELEASE_PASS_AGE_MIN_MS))
+                && !is_hit(
+                    &release.service,
+                    release.since_ms,
+                    judged_ms.max(latest_ms + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS),
+                )
         });
         self.erased.push(delete_id.to_owned());
         self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));

@@ -4,10 +4,10 @@ use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleaseList};
-use flamelake_analysis::moment::{TIME_EXAMPLES, parse_moment_ms};
+use flamelake_analysis::moment::{TIME_EXAMPLES, parse_time_to_unix_ms};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
-use flamelake_rpc::{HttpError, Tenancy, Tenants};
+use flamelake_rpc::{HttpError, RequestTenants, TenancyMode};
 use flamelake_wire::parameters::{FindingParameters, parameters_from_pairs};
 use http::HeaderMap;
 
@@ -17,11 +17,11 @@ use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;
 
-type Routes = State<(FindingsService, Tenancy)>;
+type Routes = State<(FindingsService, TenancyMode)>;
 
 impl FindingsService {
     /// The routes on the public port.
-    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: TenancyMode) -> Router {
         Router::new()
             .route("/api/v1/findings", get(findings))
             .route("/api/v1/findings/refresh", post(refresh))
@@ -34,19 +34,19 @@ impl FindingsService {
 
 /// The tenants of a request, and the parameters of its query string.
 struct Request {
-    tenants: Tenants,
+    tenants: RequestTenants,
     params: FindingParameters,
 }
 
 impl Request {
-    fn new(tenancy: Tenancy, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
+    fn new(tenancy: TenancyMode, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
         let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
         let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
         Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs) })
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
-        self.tenants.single_for_read("a change of findings")
+        self.tenants.single_tenant_for_read("a change of findings")
     }
 
     fn limit(&self) -> Result<usize, StatusError> {
@@ -101,7 +101,7 @@ fn parse_time(name: &str, text: &str, default_ms: i64, now_ms: i64) -> Result<i6
     let Some(text) = given(text) else { return Ok(default_ms) };
     let invalid =
         || StatusError::invalid_argument(format!("the parameter {name} {text:?} is not a time: write {TIME_EXAMPLES}"));
-    parse_moment_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
+    parse_time_to_unix_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
 }
 
 async fn findings(
@@ -166,7 +166,7 @@ async fn releases(
     // A CI job must not get the verdict on another tenant's release, so a request for one version of a service must name exactly one
     // tenant.
     if version.is_some() {
-        request.tenants.single_for_read("the verdict on a version")?;
+        request.tenants.single_tenant_for_read("the verdict on a version")?;
     }
     let mut lists = Vec::new();
     for tenant in &request.tenants {

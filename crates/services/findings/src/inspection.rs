@@ -9,7 +9,7 @@ mod advice;
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::finding::{Finding, FindingKind, Scope};
+use flamelake_analysis::finding::{Finding, FindingKind, SelectorWithTimeRange};
 use flamelake_analysis::watch::{MeasuredResource, ProfileSelection, TimeSpan};
 use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{HOUR_MS, Labels, StatusError};
@@ -114,7 +114,7 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS).chain(["team", "owner"]);
+    let names = LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 
@@ -124,7 +124,12 @@ fn to_change(finding: Finding) -> DocumentChange {
 
 /// Converts a selection of profiles to the type that the API returns. The selection's end time is exclusive and the API's is inclusive, so
 /// 1 ms is subtracted.
-fn to_scope(name: &str, part: &ProfileSelection) -> Scope {
+fn to_scope(name: &str, part: &ProfileSelection) -> SelectorWithTimeRange {
     let ProfileSelection { selector, span, .. } = part;
-    Scope { name: name.to_owned(), selector: selector.to_string(), from_ms: span.from_ms, until_ms: span.until_ms - 1 }
+    SelectorWithTimeRange {
+        name: name.to_owned(),
+        selector: selector.to_string(),
+        from_ms: span.from_ms,
+        until_ms: span.until_ms - 1,
+    }
 }

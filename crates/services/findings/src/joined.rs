@@ -1,6 +1,6 @@
 //! Merges the findings and releases of several tenants into one list.
 
-use flamelake_analysis::finding::{Checked, Finding, FindingList, FindingState, Release, ReleaseList};
+use flamelake_analysis::finding::{Finding, FindingCheckProgress, FindingList, FindingState, Release, ReleaseList};
 use flamelake_model::{StatusError, TenantId};
 
 use crate::answers::{FindingFilter, sort_by_urgency};
@@ -12,7 +12,7 @@ const OVERVIEW_RELEASES: usize = 3;
 
 impl FindingsService {
     /// Returns the open findings and the newest releases of a service, for its overview.
-    pub async fn list_for_service_overview(
+    pub async fn list_open_findings_and_newest_releases(
         &self,
         tenants: &[TenantId],
         service: &str,
@@ -44,8 +44,8 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
     }
     let mut all = lists.remove(0);
     for FindingList { findings, total, checked, price_note, .. } in lists {
-        let sum = |of: fn(&Checked) -> usize| of(&all.checked) + of(&checked);
-        all.checked = Checked {
+        let sum = |of: fn(&FindingCheckProgress) -> usize| of(&all.checked) + of(&checked);
+        all.checked = FindingCheckProgress {
             enabled: all.checked.enabled || checked.enabled,
             until_ms: all.checked.until_ms.into_iter().chain(checked.until_ms).min(),
             services: sum(|it| it.services),

@@ -2,7 +2,7 @@
 
 use flamelake_analysis::finding::FindingKind;
 use flamelake_model::TenantId;
-use flamelake_runtime::metrics::start_at_zero;
+use flamelake_runtime::metrics::init_counters_to_zero;
 
 /// The number of open findings of each kind, in the order of [`FindingKind::ALL`].
 pub(crate) type OpenCounts = [usize; FindingKind::ALL.len()];
@@ -20,8 +20,8 @@ flamelake_runtime::metrics! {
 
 impl Metrics {
     pub(crate) fn started_at_zero(self) -> Self {
-        start_at_zero(&self.checks, &["ok", "failed"]);
-        start_at_zero(&self.notifications, &["sent", "failed", "unknown"]);
+        init_counters_to_zero(&self.checks, &["ok", "failed"]);
+        init_counters_to_zero(&self.notifications, &["sent", "failed", "unknown"]);
         self
     }
 

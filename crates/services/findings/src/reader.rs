@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_analysis::function_table::FunctionTable;
-use flamelake_analysis::kind::is_preferred_duplicate;
-use flamelake_analysis::reading::{Reading, ReadingQueryParams, Readings, TimeSteps};
+use flamelake_analysis::function_table::FunctionCostTable;
+use flamelake_analysis::kind::is_preferred_over_duplicate_type;
+use flamelake_analysis::reading::{
+    AggregatedProfileValue, AggregatedProfileValues, ProfileAggregationParams, TimeSteps,
+};
 use flamelake_analysis::report::LineRow;
 use flamelake_analysis::watch::{
     MeasuredResource, ProfileSelection, RequestRateSeries, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS,
@@ -16,7 +18,7 @@ use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::label_meaning::LabelMeaning;
-use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, FramePosition, StackFilter};
 use flamelake_model::tree::Tree;
@@ -104,11 +106,16 @@ impl ProfileReader {
 
     /// Builds a profile selection for `span`, shortened to fit the retention and the maximum look-back. Returns `None` if nothing of the
     /// time range remains.
-    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeSpan) -> Option<Selection> {
+    fn select(
+        &self,
+        profile_type: Option<&ProfileType>,
+        selector: &Selector,
+        span: TimeSpan,
+    ) -> Option<ProfileSelectionCriteria> {
         let ages = [self.limits.retention_period, self.limits.max_query_lookback];
         let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(span.until_ms - 1)).ok()?;
-        Some(Selection { profile_type: profile_type.cloned(), selector: selector.clone(), range })
+        Some(ProfileSelectionCriteria { profile_type: profile_type.cloned(), selector: selector.clone(), range })
     }
 
     async fn read(&self, query: PartialQuery) -> Result<PartialResult, StatusError> {
@@ -125,7 +132,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS))
+            .chain(LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -163,7 +170,7 @@ impl ProfileReader {
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
-                ..=USAGE_INTERVAL_MS => is_preferred_duplicate(id, other),
+                ..=USAGE_INTERVAL_MS => is_preferred_over_duplicate_type(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {
@@ -192,9 +199,9 @@ impl ProfileReader {
         run_blocking(move || {
             let factor = to_nanoseconds(&profile_type) as f64;
             let are_states = coverage.has_states || is_snapshot_type(&profile_type.to_string());
-            let readings = Readings::new(
+            let readings = AggregatedProfileValues::new(
                 vec![coverage],
-                ReadingQueryParams { profile_type, steps, group_by: Vec::new(), sample_labels },
+                ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels },
             );
             let mut fleet = ServiceProcesses::from_readings(selector, &readings, are_states, &version_labels);
             fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
@@ -232,9 +239,9 @@ impl ProfileReader {
         let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
         let functions = FunctionSelector::Regex(FramePosition::regex_for_function(function)?);
         let result = self.read(PartialQuery::FunctionSums { selection, filter, functions }).await?;
-        let mut table = FunctionTable::default();
-        table.add(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);
-        let (lines, _) = table.list_line_costs(function, &Reading::default());
+        let mut table = FunctionCostTable::default();
+        table.add_function_sums(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);
+        let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());
         Ok(lines)
     }
 

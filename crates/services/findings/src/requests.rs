@@ -4,7 +4,7 @@
 use flamelake_analysis::watch::{RequestRateSeries, TimeSpan, USAGE_INTERVAL_MS};
 use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{Labels, TenantId};
-use flamelake_outgoing::read_at_most;
+use flamelake_outgoing::read_body_within_limit;
 use flamelake_runtime::format_error_chain;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{StatusCode, Url};
@@ -73,7 +73,7 @@ impl Prometheus {
         let failed = |error: reqwest::Error| format_error_chain(&error.without_url()).to_string();
         let request = webhook.client().map_err(failed)?.get(url).headers(self.list_headers(tenant.as_str()));
         let mut response = request.send().await.map_err(failed)?;
-        let body = read_at_most(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
+        let body = read_body_within_limit(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
         parse_answer(
             response.status(),
             &body.ok_or("the Prometheus response exceeds 4 MiB: make findings.requests-query sum by environment")?,
@@ -108,7 +108,7 @@ fn fill_in(query: &str, service: &str) -> String {
 }
 
 fn to_series(series: &Value) -> RequestRateSeries {
-    let labels = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS)
+    let labels = LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT)
         .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
     // A point's rate covers the time before its timestamp, so it belongs to the ten-minute interval that ends there.
     let to_cell = |point: &Value| {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flamelake_analysis::finding::Verdict;
+use flamelake_analysis::finding::ReleaseVerdict;
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::QueryPriority;
 use flamelake_model::selector::Selector;
@@ -48,7 +48,7 @@ impl FindingsService {
         let mut services = reader.list_services(&Selector::all(), recent).await?;
         let census = count_services(&reader, &services, until_ms);
         // A release that waits for its verdict is checked even if its service has no new profiles.
-        for stored in known.releases.iter().filter(|stored| stored.release.verdict == Verdict::Pending) {
+        for stored in known.releases.iter().filter(|stored| stored.release.verdict == ReleaseVerdict::Pending) {
             services.entry(stored.release.service.clone()).or_default();
         }
         let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;

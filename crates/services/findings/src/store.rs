@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flamelake_api::roles::DerivedDataStore;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
-use flamelake_object_storage::{Bucket, NumberedDocument, StorageError};
+use flamelake_object_storage::{Bucket, StorageError, VersionedTenantDocument};
 use flamelake_runtime::clock::SharedClock;
 
 use crate::document::FindingsDocument;
@@ -20,13 +20,13 @@ const FOLDER: &str = "findings";
 /// The findings and releases of all tenants.
 #[derive(Clone, Debug)]
 pub struct FindingStore {
-    documents: NumberedDocument<FindingsDocument>,
+    documents: VersionedTenantDocument<FindingsDocument>,
 }
 
 impl FindingStore {
     /// Creates the store without sending a request.
     pub fn new(bucket: Bucket, clock: SharedClock) -> Self {
-        Self { documents: NumberedDocument::new(bucket, clock, FOLDER, "findings") }
+        Self { documents: VersionedTenantDocument::new(bucket, clock, FOLDER, "findings") }
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
@@ -116,5 +116,5 @@ impl DerivedDataStore for FindingStore {
 
 #[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 fn to_status(error: StorageError) -> StatusError {
-    StatusError::from_coded(&error)
+    StatusError::from_error_with_code(&error)
 }

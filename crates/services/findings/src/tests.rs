@@ -11,15 +11,15 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    DerivedDataStore as _, EmptyRangeQuery, GroupTotal, ProfileQueryRunner, QueryPriority, WindowQuery,
-    WindowTotalsReader,
+    DerivedDataStore as _, IsTimeRangeEmptyQuery, LabelGroupTotal, ProfileQueryRunner, QueryPriority,
+    TimeWindowTotalsQuery, TimeWindowTotalsReader,
 };
 use flamelake_config::{Limits, Secret};
-use flamelake_model::coverage::PushCoverage;
+use flamelake_model::coverage::PushTimesAndSums;
 use flamelake_model::process::SampleLabelNames;
-use flamelake_model::query::{PartialQuery, PartialResult, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
-use flamelake_model::{AnswerWithExclusions, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_model::{AnswerWithMissingDataList, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_testkit::FakeClock;
 use parking_lot::Mutex;
@@ -40,12 +40,15 @@ struct EmptyQuerier {
 }
 
 #[async_trait]
-impl WindowTotalsReader for EmptyQuerier {
-    async fn window_totals(&self, _: WindowQuery) -> Result<AnswerWithExclusions<Vec<GroupTotal>>, StatusError> {
-        Ok(AnswerWithExclusions::default())
+impl TimeWindowTotalsReader for EmptyQuerier {
+    async fn window_totals(
+        &self,
+        _: TimeWindowTotalsQuery,
+    ) -> Result<AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError> {
+        Ok(AnswerWithMissingDataList::default())
     }
 
-    async fn is_silent(&self, _: EmptyRangeQuery) -> bool {
+    async fn is_silent(&self, _: IsTimeRangeEmptyQuery) -> bool {
         !self.claims_profiles.load(Ordering::Relaxed)
     }
 }
@@ -60,11 +63,11 @@ impl ProfileQueryRunner for EmptyQuerier {
     async fn read_pushes(
         &self,
         _: &TenantId,
-        _: Selection,
+        _: ProfileSelectionCriteria,
         cell_ms: i64,
         _: QueryPriority,
-    ) -> Result<(PushCoverage, SampleLabelNames), StatusError> {
-        Ok((PushCoverage::new(cell_ms), SampleLabelNames::default()))
+    ) -> Result<(PushTimesAndSums, SampleLabelNames), StatusError> {
+        Ok((PushTimesAndSums::new(cell_ms), SampleLabelNames::default()))
     }
 }
 

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::finding::Verdict;
-use flamelake_api::roles::EmptyRangeQuery;
+use flamelake_analysis::finding::ReleaseVerdict;
+use flamelake_api::roles::IsTimeRangeEmptyQuery;
 use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;
@@ -140,7 +140,7 @@ impl FindingsService {
             return false;
         }
         let start_ms = notes.unwatched_ms - LATE_MS;
-        let query = EmptyRangeQuery { tenant: tenant.clone(), start_ms, end_ms: now_ms, is_confirmed: false };
+        let query = IsTimeRangeEmptyQuery { tenant: tenant.clone(), start_ms, end_ms: now_ms, is_confirmed: false };
         let is_silent = self.deps.querier.is_silent(query).await;
         notes.silent_ms = if is_silent { now_ms } else { 0 };
         !is_silent
@@ -150,7 +150,7 @@ impl FindingsService {
         let limits = self.deps.limits.for_tenant(tenant);
         let mut releases = document.releases.iter().map(|stored| &stored.release);
         let has_pending =
-            releases.any(|release| release.verdict == Verdict::Pending && is_watched(&limits, &release.service));
+            releases.any(|release| release.verdict == ReleaseVerdict::Pending && is_watched(&limits, &release.service));
         notes.has_work = has_pending || self.has_pending_notifications(tenant, document);
         notes.has_open = document.count_open(|_| true) != OpenCounts::default();
         notes.loaded_ms = Some(self.now_ms());

@@ -106,7 +106,7 @@ impl Webhook {
             return Ok(client);
         }
         let needs_tls = self.common.iter().flat_map(|to| &to.urls).any(|url| url.scheme() == "https");
-        let client = HttpOptions { needs_tls, ..HttpOptions::new(TIMEOUT) }.build()?;
+        let client = HttpOptions { needs_tls, ..HttpOptions::new(TIMEOUT) }.build_client()?;
         Ok(self.http.get_or_init(|| client))
     }
 

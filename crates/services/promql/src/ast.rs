@@ -1,10 +1,10 @@
-//! The syntax tree of PromQL. A tree from [`parse()`](crate::parse()) is valid: arguments have the types that their function requires,
+//! The syntax tree of PromQL. A tree from [`parse_promql_query()`](crate::parse_promql_query()) is valid: arguments have the types that their function requires,
 //! modifiers appear only where they are allowed, and its depth and number of nodes are bounded.
 
 use std::fmt::{self, Write as _};
 
 use flamelake_model::label_name;
-use flamelake_model::recording_rule::is_label_name;
+use flamelake_model::recording_rule::is_valid_prometheus_label_name;
 use flamelake_model::selector::{MatchOp, Matcher, quote};
 
 use crate::functions::Function;
@@ -23,7 +23,7 @@ pub(crate) const UNITS: [(&str, i64); 7] = [
 
 /// A parsed query. `Display` writes it in canonical form, which parses back to the same tree.
 #[derive(Clone, Debug)]
-pub struct Query {
+pub struct ParsedPromqlQuery {
     pub(crate) root: Expr,
     /// The number of selectors. Their ids count up from 0.
     pub(crate) selectors: usize,
@@ -308,7 +308,7 @@ impl BinaryOp {
     }
 }
 
-impl fmt::Display for Query {
+impl fmt::Display for ParsedPromqlQuery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.root.fmt(f)
     }
@@ -421,7 +421,7 @@ pub(crate) struct Name<'a>(pub(crate) &'a str);
 
 impl fmt::Display for Name<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if is_label_name(self.0) { f.write_str(self.0) } else { f.write_str(&quote(self.0)) }
+        if is_valid_prometheus_label_name(self.0) { f.write_str(self.0) } else { f.write_str(&quote(self.0)) }
     }
 }
 

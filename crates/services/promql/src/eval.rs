@@ -10,7 +10,7 @@ use flamelake_model::StatusError;
 use crate::ast::{Expr, VectorSelector};
 use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
-use crate::values::{Budget, EvaluationTimes, RangeSeries, Series, Value, Vector, WindowPointRule};
+use crate::values::{Budget, EvaluationTimes, PointsInTimeWindowRule, RangeSeries, Series, Value, Vector};
 
 /// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
@@ -172,6 +172,6 @@ fn points(series: &Series, steps: EvaluationTimes) -> RangeSeries {
         name: series.name.clone(),
         labels: series.labels.clone(),
         points: points.collect(),
-        layout: WindowPointRule::Samples,
+        layout: PointsInTimeWindowRule::Samples,
     }
 }

@@ -1,6 +1,6 @@
 //! The PromQL language and its evaluator, for any [`SeriesSource`].
 //!
-//! A query passes through these steps: [`parse()`] builds a tree, `plan` decides which samples to read, the source reads them, `eval` computes all
+//! A query passes through these steps: [`parse_promql_query()`] builds a tree, `plan` decides which samples to read, the source reads them, `eval` computes all
 //! time steps at once, and [`document`] writes the response. `over_time` documents the main difference from Prometheus: a value is an amount that
 //! belongs to its own time span, not the state of a counter.
 //!
@@ -20,13 +20,14 @@ mod trend;
 mod query;
 pub mod document;
 
-pub use ast::{DurationMsDisplay, Query};
-pub use parse::{TIME_MS_MAX, parse, parse_duration_ms, parse_selector};
-pub use plan::{DEFAULT_LOOKBACK_MS, LabelProjection, SampleUsage, ValueKind, ValueKindRequirement};
-pub use query::{InstantSample, QueryRequest, evaluate_instant_query, evaluate_to_json};
+pub use ast::{DurationMsDisplay, ParsedPromqlQuery};
+pub use parse::{TIME_MS_MAX, parse_duration_ms, parse_promql_query, parse_selector};
+pub use plan::{DEFAULT_LOOKBACK_MS, FunctionValueKindRequirement, LabelsToKeep, SelectorSampleUsage, ValueKind};
+pub use query::{InstantSample, PromqlEvaluationRequest, evaluate_instant_query, evaluate_to_json};
 pub use source::{SampleLoadRequest, SeriesSource};
 pub use values::{
-    EvaluationTimes, RangeSeries, SeriesExistence, TimedValue, WindowPointRule, check_sample_limit, execution_error,
+    EvaluationTimes, PointsInTimeWindowRule, RangeSeries, SeriesExistenceTimes, TimedValue, check_sample_limit,
+    promql_execution_error,
 };
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 use flamelake_model::StatusError;
 
 use crate::values::{
-    Budget, EvaluationTimes, RangeSeries, Series, SeriesExistence, TimedValue, Vector, WindowPointRule,
+    Budget, EvaluationTimes, PointsInTimeWindowRule, RangeSeries, Series, SeriesExistenceTimes, TimedValue, Vector,
 };
 
 /// A function that reduces the samples of a non-empty window to one value.
@@ -154,7 +154,7 @@ impl Windows {
 pub(crate) struct Window<'a> {
     points: &'a [TimedValue],
     range_ms: i64,
-    presence: Option<&'a SeriesExistence>,
+    presence: Option<&'a SeriesExistenceTimes>,
     from: usize,
     to: usize,
 }
@@ -167,11 +167,11 @@ impl<'a> Window<'a> {
     /// Creates a sliding window of `range_ms` over a series. The series' field `layout` determines which of its points belong to a window.
     pub(crate) fn over(series: &'a RangeSeries, range_ms: i64) -> Self {
         match &series.layout {
-            WindowPointRule::Samples => Self::new(&series.points, range_ms),
-            WindowPointRule::Filled(presence) => {
+            PointsInTimeWindowRule::Samples => Self::new(&series.points, range_ms),
+            PointsInTimeWindowRule::Filled(presence) => {
                 Self { presence: Some(presence), ..Self::new(&series.points, range_ms) }
             }
-            WindowPointRule::WindowAmounts => Self::new(&series.points, 1),
+            PointsInTimeWindowRule::WindowAmounts => Self::new(&series.points, 1),
         }
     }
 
@@ -268,15 +268,15 @@ mod tests {
 
     #[test]
     fn the_layout_decides_what_a_window_holds() {
-        let sums = |layout: WindowPointRule| {
+        let sums = |layout: PointsInTimeWindowRule| {
             let points = [(10, 0.0), (20, 5.0), (30, 0.0), (40, 0.0), (50, 0.0)].into();
             let series = RangeSeries { name: None, labels: Default::default(), points, layout };
             let mut window = Window::over(&series, 20);
             [10, 20, 30, 40, 50].map(|end| OverTime::Sum.apply(window.at(end), 20))
         };
-        let filled = |unless| WindowPointRule::Filled(SeriesExistence { observed: [20].into(), unless });
-        assert_eq!(sums(WindowPointRule::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
-        assert_eq!(sums(WindowPointRule::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
+        let filled = |unless| PointsInTimeWindowRule::Filled(SeriesExistenceTimes { observed: [20].into(), unless });
+        assert_eq!(sums(PointsInTimeWindowRule::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(PointsInTimeWindowRule::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
         assert_eq!(sums(filled(None)), [None, Some(5.0), Some(5.0), None, None]);
         assert_eq!(sums(filled(Some([20, 50].into()))), [Some(0.0), Some(5.0), Some(5.0), Some(0.0), None]);
     }

@@ -14,8 +14,8 @@ use flamelake_model::selector::Matcher;
 
 use self::lex::{Token, lex};
 use crate::ast::{
-    Aggregate, Aggregator, At, Binary, BinaryOp, Call, Expr, GroupModifier, Grouping, Matching, MatchingLabels, Query,
-    Side, Subquery, TimeModifiers,
+    Aggregate, Aggregator, At, Binary, BinaryOp, Call, Expr, GroupModifier, Grouping, Matching, MatchingLabels,
+    ParsedPromqlQuery, Side, Subquery, TimeModifiers,
 };
 use crate::functions;
 use crate::kind::Kind;
@@ -35,16 +35,16 @@ const REGEXES_MAX: usize = 64;
 const SIGN_OPERAND: u8 = 6;
 
 /// Parses a query. Invalid or unsupported syntax fails with `invalid_argument` and the position of the error.
-pub fn parse(text: &str) -> Result<Query, StatusError> {
+pub fn parse_promql_query(text: &str) -> Result<ParsedPromqlQuery, StatusError> {
     let mut parser = Parser::new(text)?;
     let node = parser.expression(0)?;
     parser.end()?;
-    Ok(Query { root: node.expr, selectors: parser.selectors, subqueries: parser.subqueries })
+    Ok(ParsedPromqlQuery { root: node.expr, selectors: parser.selectors, subqueries: parser.subqueries })
 }
 
 /// The matchers of a query that is a single selector, such as a value of `match[]`. The metric name becomes a matcher on `__name__`.
 pub fn parse_selector(text: &str) -> Result<Vec<Matcher>, StatusError> {
-    match parse(text)?.root {
+    match parse_promql_query(text)?.root {
         Expr::Instant(selector) if selector.shift == TimeModifiers::default() => Ok(selector.matchers),
         _ => Err(lex::error(text, 0, "expected a vector selector and nothing else")),
     }

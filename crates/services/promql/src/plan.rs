@@ -11,7 +11,9 @@
 
 use flamelake_model::{StatusError, common_divisor};
 
-use crate::ast::{Aggregate, Aggregator, At, Call, Expr, Grouping, Query, Subquery, TimeModifiers, VectorSelector};
+use crate::ast::{
+    Aggregate, Aggregator, At, Call, Expr, Grouping, ParsedPromqlQuery, Subquery, TimeModifiers, VectorSelector,
+};
 use crate::functions::Body;
 use crate::kind::Kind;
 use crate::over_time::OverTime;
@@ -51,8 +53,8 @@ pub(crate) struct SelectorPlan {
     /// The width of the time buckets into which samples are summed, or `None` if they are not summed. The last bucket ends at the last
     /// evaluation time.
     pub(crate) bucket_ms: Option<i64>,
-    pub(crate) labels: LabelProjection,
-    pub(crate) usage: SampleUsage,
+    pub(crate) labels: LabelsToKeep,
+    pub(crate) usage: SelectorSampleUsage,
 }
 
 /// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the storage that provides the
@@ -68,7 +70,7 @@ pub enum ValueKind {
 /// Records that a PromQL function accepts only amounts (such as CPU time) or only states (such as memory in use). The storage rejects,
 /// omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ValueKindRequirement {
+pub struct FunctionValueKindRequirement {
     /// The name of the function.
     pub function: &'static str,
     /// The kind of value that the function needs.
@@ -78,19 +80,19 @@ pub struct ValueKindRequirement {
 /// How a PromQL query uses the samples of one selector, for example in `rate` or in a subquery. The storage uses this to decide what it
 /// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SampleUsage {
+pub struct SelectorSampleUsage {
     /// Set if the samples are passed to a function that accepts only amounts (such as CPU time) or only states (such as memory in use).
-    pub demand: Option<ValueKindRequirement>,
+    pub demand: Option<FunctionValueKindRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
     pub in_subquery: bool,
 }
 
-impl SampleUsage {
+impl SelectorSampleUsage {
     /// Returns how the samples of the selectors in the arguments of `call` are used.
     fn within(self, call: &Call) -> Self {
-        let own = |value_kind| Some(ValueKindRequirement { function: call.function.name, value_kind });
+        let own = |value_kind| Some(FunctionValueKindRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
@@ -127,7 +129,7 @@ pub(crate) struct SubqueryPlan {
 
 /// The labels that a query needs in order to distinguish series.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LabelProjection {
+pub enum LabelsToKeep {
     /// All labels.
     All,
     /// Only these labels.
@@ -148,10 +150,10 @@ pub(crate) struct PlanOptions {
 
 impl Plan {
     /// Plans a query. Fails with `invalid_argument` if a subquery has too many steps.
-    pub(crate) fn new(query: &Query, scope: PlanOptions) -> Result<Self, StatusError> {
+    pub(crate) fn new(query: &ParsedPromqlQuery, scope: PlanOptions) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
-        planner.walk(&query.root, scope.steps, SampleUsage::default())?;
+        planner.walk(&query.root, scope.steps, SelectorSampleUsage::default())?;
         let unplanned = || {
             StatusError::internal(
                 "internal error: a PromQL selector is missing from the query plan; please report this",
@@ -171,24 +173,24 @@ struct Planner {
 }
 
 impl Planner {
-    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SampleUsage) -> Result<(), StatusError> {
+    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SelectorSampleUsage) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
             Expr::Instant(selector) => {
-                self.selector(selector, steps, self.scope.lookback_ms, None, LabelProjection::All, usage);
+                self.selector(selector, steps, self.scope.lookback_ms, None, LabelsToKeep::All, usage);
                 Ok(())
             }
             Expr::Range(selector, range_ms) => {
-                self.selector(selector, steps, *range_ms, None, LabelProjection::All, usage);
+                self.selector(selector, steps, *range_ms, None, LabelsToKeep::All, usage);
                 Ok(())
             }
             Expr::Subquery(subquery) => {
-                self.subquery(subquery, steps, SampleUsage { is_rate: false, in_subquery: true, ..usage })
+                self.subquery(subquery, steps, SelectorSampleUsage { is_rate: false, in_subquery: true, ..usage })
             }
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
-                    self.sums(selector, steps, range_ms, LabelProjection::All, usage.within(call));
+                    self.sums(selector, steps, range_ms, LabelsToKeep::All, usage.within(call));
                     Ok(())
                 }
                 _ => call.arguments.iter().try_for_each(|argument| self.walk(argument, steps, usage.within(call))),
@@ -207,15 +209,15 @@ impl Planner {
         &mut self,
         aggregate: &Aggregate,
         steps: EvaluationTimes,
-        usage: SampleUsage,
+        usage: SelectorSampleUsage,
     ) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
             && let Some((selector, range_ms)) = window_sum(call, OverTime::is_linear)
         {
             let labels = match &aggregate.grouping {
-                Grouping::By(names) => LabelProjection::Only(names.clone()),
-                Grouping::Without(names) => LabelProjection::AllBut(names.clone()),
+                Grouping::By(names) => LabelsToKeep::Only(names.clone()),
+                Grouping::Without(names) => LabelsToKeep::AllBut(names.clone()),
             };
             self.sums(selector, steps, range_ms, labels, usage.within(call));
             return Ok(());
@@ -232,8 +234,8 @@ impl Planner {
         selector: &VectorSelector,
         steps: EvaluationTimes,
         range_ms: i64,
-        labels: LabelProjection,
-        usage: SampleUsage,
+        labels: LabelsToKeep,
+        usage: SelectorSampleUsage,
     ) {
         let times = self.shifted(selector.shift, steps);
         self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels, usage);
@@ -245,8 +247,8 @@ impl Planner {
         steps: EvaluationTimes,
         window_ms: i64,
         bucket_ms: Option<i64>,
-        labels: LabelProjection,
-        usage: SampleUsage,
+        labels: LabelsToKeep,
+        usage: SelectorSampleUsage,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {
@@ -254,7 +256,12 @@ impl Planner {
         }
     }
 
-    fn subquery(&mut self, subquery: &Subquery, steps: EvaluationTimes, usage: SampleUsage) -> Result<(), StatusError> {
+    fn subquery(
+        &mut self,
+        subquery: &Subquery,
+        steps: EvaluationTimes,
+        usage: SelectorSampleUsage,
+    ) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
         // A subquery is evaluated at the multiples of its step, counted from the Unix epoch. Its time range excludes the start, so begin
@@ -305,13 +312,13 @@ fn bucket_ms(times: EvaluationTimes, range_ms: i64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parse::parse;
+    use crate::parse::parse_promql_query;
 
     /// Describes the times, window, bucket width and labels of each selector.
     fn plan(query: &str) -> Vec<String> {
         let steps = EvaluationTimes::new(1_000_000, 1_600_000, 60_000);
         let scope = PlanOptions { steps, lookback_ms: DEFAULT_LOOKBACK_MS, push_down: true };
-        let plan = Plan::new(&parse(query).unwrap(), scope).unwrap();
+        let plan = Plan::new(&parse_promql_query(query).unwrap(), scope).unwrap();
         let one = |plan: &SelectorPlan| {
             let EvaluationTimes { start, step, count } = plan.times;
             format!("{start}+{step}*{count} {} {:?} {:?}", plan.window_ms, plan.bucket_ms, plan.labels)
@@ -340,7 +347,7 @@ mod tests {
         assert_eq!(plan("max_over_time(sum(rate(x[1m]))[10m:2m])"), [r#"480000+120000*10 60000 Some(60000) Only([])"#]);
         let steps = EvaluationTimes::single(1_000_000_000_000);
         let scope = PlanOptions { steps, lookback_ms: DEFAULT_LOOKBACK_MS, push_down: true };
-        let error = Plan::new(&parse("max_over_time(x[30d:1s])").unwrap(), scope).unwrap_err();
+        let error = Plan::new(&parse_promql_query("max_over_time(x[30d:1s])").unwrap(), scope).unwrap_err();
         assert!(error.message.contains("larger step"), "{error}");
     }
 
@@ -364,7 +371,7 @@ mod tests {
                     lookback_ms: DEFAULT_LOOKBACK_MS,
                     push_down,
                 };
-                let usage = Plan::new(&parse(query).unwrap(), scope).unwrap().selectors[0].usage;
+                let usage = Plan::new(&parse_promql_query(query).unwrap(), scope).unwrap().selectors[0].usage;
                 let found = (usage.demand.map(|demand| demand.function), usage.is_rate, usage.in_subquery);
                 assert_eq!(found, (function, is_rate, in_subquery), "{query}");
             }

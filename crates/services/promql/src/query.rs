@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flamelake_model::{Labels, StatusError};
 use flamelake_runtime::boxed;
 
-use crate::ast::{DurationMsDisplay, Expr, Query};
+use crate::ast::{DurationMsDisplay, Expr, ParsedPromqlQuery};
 use crate::document::{PrometheusResponseData, QueryResult};
 use crate::eval::{Evaluator, SamplePart};
 use crate::kind::Kind;
@@ -16,9 +16,9 @@ use crate::values::{Budget, EvaluationTimes, Series, Value};
 
 /// A query and how to evaluate it.
 #[derive(Clone, Debug)]
-pub struct QueryRequest {
+pub struct PromqlEvaluationRequest {
     /// The expression.
-    pub query: Query,
+    pub query: ParsedPromqlQuery,
     /// The time steps to evaluate.
     pub steps: EvaluationTimes,
     /// True for an instant query, which returns one value per series.
@@ -61,7 +61,7 @@ pub struct InstantSample {
 #[boxed]
 pub async fn evaluate_to_json(
     source: &dyn SeriesSource,
-    request: QueryRequest,
+    request: PromqlEvaluationRequest,
     series_max: usize,
 ) -> Result<PrometheusResponseData, StatusError> {
     execute(source, request, move |evaluated| evaluated.document(series_max)).await
@@ -71,7 +71,7 @@ pub async fn evaluate_to_json(
 #[boxed]
 pub async fn evaluate_instant_query(
     source: &dyn SeriesSource,
-    request: QueryRequest,
+    request: PromqlEvaluationRequest,
 ) -> Result<Vec<InstantSample>, StatusError> {
     let kind = request.query.root.kind();
     if kind != Kind::Vector {
@@ -83,7 +83,7 @@ pub async fn evaluate_instant_query(
 /// Evaluates an instant query. If the query is a plain selector, each element keeps the time of its sample.
 fn samples_of(
     evaluator: &Evaluator<'_>,
-    query: &Query,
+    query: &ParsedPromqlQuery,
     steps: EvaluationTimes,
 ) -> Result<Vec<InstantSample>, StatusError> {
     let vector = evaluator.vector(&query.root, steps)?;
@@ -103,7 +103,7 @@ fn samples_of(
 /// Loads the samples, then evaluates the query and passes the result to `finish` on a blocking thread.
 pub(crate) async fn execute<T: Send + 'static>(
     source: &dyn SeriesSource,
-    question: QueryRequest,
+    question: PromqlEvaluationRequest,
     finish: impl FnOnce(QueryResult) -> T + Send + 'static,
 ) -> Result<T, StatusError> {
     let instant = question.instant;
@@ -116,10 +116,10 @@ pub(crate) async fn execute<T: Send + 'static>(
 /// Plans the query and loads its samples, then runs `work` on a blocking thread.
 async fn execute_with<T: Send + 'static>(
     source: &dyn SeriesSource,
-    question: QueryRequest,
-    work: impl FnOnce(&Evaluator<'_>, &Query, EvaluationTimes) -> Result<T, StatusError> + Send + 'static,
+    question: PromqlEvaluationRequest,
+    work: impl FnOnce(&Evaluator<'_>, &ParsedPromqlQuery, EvaluationTimes) -> Result<T, StatusError> + Send + 'static,
 ) -> Result<T, StatusError> {
-    let QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max, push_down } = question;
+    let PromqlEvaluationRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max, push_down } = question;
     check_kind(&query.root, instant)?;
     let scope = PlanOptions { steps, lookback_ms, push_down };
     let plan = Plan::new(&query, scope)?;

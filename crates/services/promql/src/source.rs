@@ -5,7 +5,7 @@ use flamelake_model::StatusError;
 use flamelake_model::selector::Matcher;
 
 use crate::eval::SelectorSamples;
-use crate::plan::{LabelProjection, Plan, SampleUsage, SelectorPlan};
+use crate::plan::{LabelsToKeep, Plan, SelectorPlan, SelectorSampleUsage};
 use crate::values::{EvaluationTimes, RangeSeries, check_sample_limit};
 
 /// A request for the samples in `(after, until]`.
@@ -14,7 +14,7 @@ pub struct SampleLoadRequest {
     /// Selects the series. The metric name is the label `__name__`.
     pub matchers: Vec<Matcher>,
     /// Labels to keep. Series that become equal are merged by adding up their samples.
-    pub labels: LabelProjection,
+    pub labels: LabelsToKeep,
     /// Start in Unix milliseconds, exclusive.
     pub after: i64,
     /// End in Unix milliseconds, inclusive.
@@ -24,7 +24,7 @@ pub struct SampleLoadRequest {
     /// The ends of the time windows that the query evaluates, such as the 5 minutes of `x[5m]`. The first window starts at `after`.
     pub ends: EvaluationTimes,
     /// What the query does with the samples.
-    pub usage: SampleUsage,
+    pub usage: SelectorSampleUsage,
 }
 
 impl SampleLoadRequest {

@@ -96,27 +96,27 @@ pub struct RangeSeries {
     /// The samples in order of time, at most one per millisecond.
     pub points: Arc<[TimedValue]>,
     /// How the evaluator decides which of the points belong to a time window, such as the 5 minutes of `x[5m]`.
-    pub layout: WindowPointRule,
+    pub layout: PointsInTimeWindowRule,
 }
 
 /// Which points of a [`RangeSeries`] belong to a time window, such as the 5 minutes of `x[5m]`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub enum WindowPointRule {
+pub enum PointsInTimeWindowRule {
     /// A window has the points in `(end - range, end]`.
     #[default]
     Samples,
-    /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistence`] says in which time windows the series counts as
+    /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistenceTimes`] says in which time windows the series counts as
     /// existing.
-    Filled(SeriesExistence),
+    Filled(SeriesExistenceTimes),
     /// Each point is already the total of the whole time window that ends at the point's timestamp. The storage may return such points only
-    /// if the selector is the argument of `rate`. See [`SampleUsage::is_rate`](crate::SampleUsage::is_rate).
+    /// if the selector is the argument of `rate`. See [`SelectorSampleUsage::is_rate`](crate::SelectorSampleUsage::is_rate).
     WindowAmounts,
 }
 
 /// Says in which time windows a series exists, after the storage has filled its gaps with zeros. The answer for a window depends only on
 /// the samples in that window. Instant and range queries therefore give the same result.
 #[derive(Clone, Debug, PartialEq)]
-pub struct SeriesExistence {
+pub struct SeriesExistenceTimes {
     /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
     /// of these times.
     pub observed: Arc<[i64]>,
@@ -125,7 +125,7 @@ pub struct SeriesExistence {
     pub unless: Option<Arc<[i64]>>,
 }
 
-impl SeriesExistence {
+impl SeriesExistenceTimes {
     /// Whether the series exists in the window `(after_ms, until_ms]`.
     pub fn exists_in_window(&self, after_ms: i64, until_ms: i64) -> bool {
         let any =
@@ -160,7 +160,7 @@ impl Vector {
             for (at, value) in series.values.into_iter().enumerate() {
                 let Some(value) = value else { continue };
                 if builder.set(index, at, value).is_some() {
-                    return Err(execution_error(
+                    return Err(promql_execution_error(
                         "vector cannot contain metrics with the same labelset: copy the metric name to a label with label_replace(), or aggregate the series",
                     ));
                 }
@@ -303,6 +303,6 @@ pub fn check_sample_limit(sample_count: usize, samples_max: usize) -> Result<(),
 }
 
 /// The error for a well-formed query that cannot be evaluated on this data. Prometheus calls it an execution error.
-pub fn execution_error(message: impl Into<String>) -> StatusError {
+pub fn promql_execution_error(message: impl Into<String>) -> StatusError {
     StatusError::new(ErrorCode::FailedPrecondition, message)
 }

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{GroupTotal, WindowQuery, WindowTotalsReader};
+use flamelake_api::roles::{LabelGroupTotal, TimeWindowTotalsQuery, TimeWindowTotalsReader};
 use flamelake_model::recording_rule::RecordingRuleQuery;
-use flamelake_model::{AnswerWithExclusions, ErrorCode, StatusError, TenantId};
+use flamelake_model::{AnswerWithMissingDataList, ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
 
@@ -22,7 +22,7 @@ const ATTEMPTS_MAX: u32 = 5;
 /// Evaluates rules by querying profiles.
 #[derive(Clone)]
 pub(crate) struct Evaluator {
-    pub(crate) querier: Arc<dyn WindowTotalsReader>,
+    pub(crate) querier: Arc<dyn TimeWindowTotalsReader>,
     pub(crate) clock: SharedClock,
     /// The label that names the tenant; empty for no label.
     pub(crate) tenant_label: String,
@@ -116,9 +116,10 @@ impl Evaluator {
             return Ok(failed(rule, why));
         }
         let own = (!self.tenant_label.is_empty()).then(|| (self.tenant_label.as_str(), tenant.as_str()));
-        let series = groups
-            .into_iter()
-            .map(|GroupTotal { group, total }| Series { labels: rule.spec.output_labels(&group, own), value: total });
+        let series = groups.into_iter().map(|LabelGroupTotal { group, total }| Series {
+            labels: rule.spec.output_labels(&group, own),
+            value: total,
+        });
         Ok(RuleOutcome { series: series.collect(), ..outcome(rule) })
     }
 
@@ -128,10 +129,10 @@ impl Evaluator {
         rule: &Rule,
         span: WindowSpan,
         accept_gaps: bool,
-    ) -> Result<Vec<GroupTotal>, StatusError> {
+    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let RecordingRuleQuery { profile_type, selector, value } =
-            rule.spec.parse_query().map_err(|error| StatusError::from_coded(&error))?;
-        let query = WindowQuery {
+            rule.spec.parse_query().map_err(|error| StatusError::from_error_with_code(&error))?;
+        let query = TimeWindowTotalsQuery {
             tenant: tenant.clone(),
             profile_type,
             selector,
@@ -141,7 +142,7 @@ impl Evaluator {
             start_ms: span.start_ms,
             end_ms: span.end_ms,
         };
-        let AnswerWithExclusions { value, excluded } = self.querier.window_totals(query).await?;
+        let AnswerWithMissingDataList { value, excluded } = self.querier.window_totals(query).await?;
         if !excluded.is_empty() {
             let left_out = excluded.join("; ");
             if !accept_gaps {

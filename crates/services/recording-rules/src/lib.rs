@@ -2,7 +2,7 @@
 //! `docs/formats/documents.md#recording-rules`).
 //!
 //! Each rule yields exactly one value per window, even if processes crash, are suspended or run concurrently. This crate does not depend on
-//! the querier: it reads profiles through [`WindowTotalsReader`].
+//! the querier: it reads profiles through [`TimeWindowTotalsReader`].
 
 mod config;
 mod rule;
@@ -19,13 +19,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::WindowTotalsReader;
+use flamelake_api::roles::TimeWindowTotalsReader;
 use flamelake_api::settings::v1;
 use flamelake_config::LimitsSource;
-use flamelake_model::recording_rule::{is_configured_rule_id, is_label_name};
+use flamelake_model::recording_rule::{is_configured_rule_id, is_valid_prometheus_label_name};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
-use flamelake_rpc::{Idempotent, RpcRouter};
+use flamelake_rpc::{MethodIdempotence, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
 use prometheus::Registry;
@@ -45,16 +45,16 @@ const INTERVAL_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Decides whether this process is responsible for evaluating a tenant's recording rules. If two processes both evaluate them, work is
 /// duplicated but the values stay correct.
-pub trait RuleOwnership: fmt::Debug + Send + Sync {
+pub trait RecordingRuleOwnership: fmt::Debug + Send + Sync {
     /// Whether this process should evaluate the tenant's rules now. It is called before each time window is evaluated.
     fn owns(&self, tenant: &TenantId) -> bool;
 }
 
-/// The [`RuleOwnership`] of a server that runs alone. It evaluates the recording rules of all tenants.
+/// The [`RecordingRuleOwnership`] of a server that runs alone. It evaluates the recording rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct OwnsAllRules;
+pub struct OwnsAllRecordingRules;
 
-impl RuleOwnership for OwnsAllRules {
+impl RecordingRuleOwnership for OwnsAllRecordingRules {
     fn owns(&self, _: &TenantId) -> bool {
         true
     }
@@ -64,13 +64,13 @@ impl RuleOwnership for OwnsAllRules {
 #[derive(Clone)]
 pub struct RecordingRulesDeps {
     /// Answers the queries of rules.
-    pub querier: Arc<dyn WindowTotalsReader>,
+    pub querier: Arc<dyn TimeWindowTotalsReader>,
     /// The bucket that stores the recording rules and their results.
     pub bucket: Bucket,
     /// Provides each tenant's maximum number of rules and its provisioned rules.
     pub limits: Arc<dyn LimitsSource>,
     /// Decides which tenants this process evaluates.
-    pub ownership: Arc<dyn RuleOwnership>,
+    pub ownership: Arc<dyn RecordingRuleOwnership>,
     /// The source of time and of random ids.
     pub clock: SharedClock,
     /// Where metrics are registered.
@@ -172,22 +172,26 @@ impl RecordingRules {
         let upsert = self.clone();
         let delete = self.clone();
         RpcRouter::new()
-            .unary(GET, Idempotent::Yes, move |context, request: v1::GetRecordingRuleRequest| {
+            .with_unary_method(GET, MethodIdempotence::Yes, move |context, request: v1::GetRecordingRuleRequest| {
                 let rules = get.clone();
-                async move { rules.get(context.tenants.single_for_read(WHAT)?, &request.id).await }
+                async move { rules.get(context.tenants.single_tenant_for_read(WHAT)?, &request.id).await }
             })
-            .unary(LIST, Idempotent::Yes, move |context, _: v1::ListRecordingRulesRequest| {
+            .with_unary_method(LIST, MethodIdempotence::Yes, move |context, _: v1::ListRecordingRulesRequest| {
                 let rules = list.clone();
-                async move { rules.list(context.tenants.single_for_read(WHAT)?).await }
+                async move { rules.list(context.tenants.single_tenant_for_read(WHAT)?).await }
             })
-            .unary(UPSERT, Idempotent::No, move |context, request| {
+            .with_unary_method(UPSERT, MethodIdempotence::No, move |context, request| {
                 let rules = upsert.clone();
-                async move { rules.upsert(context.tenants.single_for_read(WHAT)?, request).await }
+                async move { rules.upsert(context.tenants.single_tenant_for_read(WHAT)?, request).await }
             })
-            .unary(DELETE, Idempotent::No, move |context, request: v1::DeleteRecordingRuleRequest| {
-                let rules = delete.clone();
-                async move { rules.delete(context.tenants.single_for_read(WHAT)?, &request.id).await }
-            })
+            .with_unary_method(
+                DELETE,
+                MethodIdempotence::No,
+                move |context, request: v1::DeleteRecordingRuleRequest| {
+                    let rules = delete.clone();
+                    async move { rules.delete(context.tenants.single_tenant_for_read(WHAT)?, &request.id).await }
+                },
+            )
     }
 
     /// All rules of a tenant: those created through the API and those from the configuration.
@@ -286,7 +290,7 @@ fn check_series(config: &RecordingRulesConfig) -> Result<(), RulesConfigError> {
     if config.interval < INTERVAL_MIN || config.interval > INTERVAL_MAX || config.interval.subsec_nanos() != 0 {
         return Err(RulesConfigError::Interval);
     }
-    if !config.tenant_label.is_empty() && !is_label_name(&config.tenant_label) {
+    if !config.tenant_label.is_empty() && !is_valid_prometheus_label_name(&config.tenant_label) {
         return Err(RulesConfigError::TenantLabel { label: config.tenant_label.clone() });
     }
     Ok(())

@@ -101,7 +101,7 @@ impl RemoteWrite {
         let tenant_header = Some(&config.tenant_header).filter(|name| !name.is_empty());
         let tenant_header = tenant_header.map(|name| header_name("recording-rules.tenant-header", name)).transpose()?;
         let options = HttpOptions { needs_tls: url.scheme() == "https", ..HttpOptions::new(config.timeout) };
-        let http = options.build().map_err(RulesConfigError::Client)?;
+        let http = options.build_client().map_err(RulesConfigError::Client)?;
         Ok(Self { http, url, headers: headers(config)?, tenant_header, timeout: config.timeout })
     }
 }

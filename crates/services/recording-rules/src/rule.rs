@@ -31,7 +31,7 @@ impl Rule {
             external_labels: external_labels(request.external_labels)?,
             function: function(request.stacktrace_filter)?,
         };
-        spec.validate().map_err(|error| StatusError::from_coded(&error))?;
+        spec.validate().map_err(|error| StatusError::from_error_with_code(&error))?;
         Ok(Self { id: request.id, spec, generation: request.generation, created_at_ms: 0, provisioned: false })
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use flamelake_config::LimitsSource;
 use flamelake_model::recording_rule::is_configured_rule_id;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::DocumentStateId;
+use flamelake_object_storage::DocumentVersionId;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
@@ -28,7 +28,7 @@ use crate::remote_write::{EncodedRequest, Receiver, WriteError, encode_requests}
 use crate::rule::Rule;
 use crate::store::{CachedRules, RuleStore, RulesById};
 use crate::window::{NextStep, OpenSeries, RuleOutcome, Schedule, Window};
-use crate::{RecordingRulesDeps, RuleOwnership};
+use crate::{RecordingRuleOwnership, RecordingRulesDeps};
 
 /// The maximum number of tenants whose recording rules are evaluated at the same time.
 const WINDOWS_AT_ONCE: usize = 8;
@@ -53,7 +53,7 @@ pub(crate) struct Ruler {
     store: RuleStore,
     receiver: Arc<dyn Receiver>,
     limits: Arc<dyn LimitsSource>,
-    ownership: Arc<dyn RuleOwnership>,
+    ownership: Arc<dyn RecordingRuleOwnership>,
     clock: SharedClock,
     metrics: Metrics,
     evaluator: Evaluator,
@@ -67,7 +67,7 @@ pub(crate) struct Ruler {
 /// The newest window that is known to have been sent to the remote write endpoint.
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
-    place: DocumentStateId,
+    place: DocumentVersionId,
     /// The end of the newest time window whose evaluation is complete, or `None` if the tenant has none yet.
     ///
     /// The other fields describe the newest window whose results were stored. That can be an earlier window, because empty results are not
@@ -82,7 +82,7 @@ struct DeliveredWindow {
 }
 
 impl DeliveredWindow {
-    fn from_window(place: DocumentStateId, window: &Window) -> Self {
+    fn from_window(place: DocumentVersionId, window: &Window) -> Self {
         let rules = window.rules.iter().map(|outcome| outcome.id.clone()).collect();
         let open_series = Arc::new(window.open_series());
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
@@ -385,7 +385,7 @@ impl Ruler {
 }
 
 fn pause_after(error: &StepError, failures: u32) -> Duration {
-    let doubled = Backoff::new(PAUSE_MIN, PAUSE_MAX).pause_after(failures.saturating_sub(1));
+    let doubled = Backoff::new(PAUSE_MIN, PAUSE_MAX).pause_after_retries(failures.saturating_sub(1));
     match error {
         StepError::Refused { after: Some(after), .. } => doubled.max(*after),
         _ => doubled,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, DocumentStateId, NumberedDocument};
+use flamelake_object_storage::{Bucket, DocumentVersionId, VersionedTenantDocument};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ struct RulesDocument {
 /// A tenant's stored rules as they were last read.
 #[derive(Debug)]
 pub(crate) struct CachedRules {
-    place: DocumentStateId,
+    place: DocumentVersionId,
     rules: RulesById,
     /// When the rules were read, on the monotonic clock.
     read_at: Duration,
@@ -36,15 +36,19 @@ pub(crate) struct CachedRules {
 /// document.
 #[derive(Clone, Debug)]
 pub(crate) struct RuleStore {
-    rules: NumberedDocument<RulesDocument>,
-    pub(crate) windows: NumberedDocument<Window>,
+    rules: VersionedTenantDocument<RulesDocument>,
+    pub(crate) windows: VersionedTenantDocument<Window>,
 }
 
 impl RuleStore {
     pub(crate) fn new(bucket: Bucket, clock: SharedClock) -> Self {
-        let rules =
-            NumberedDocument::new(bucket.clone(), SharedClock::clone(&clock), "recording-rules", "recording rules");
-        let windows = NumberedDocument::new(bucket, clock, "recording-windows", "windows of recording rules");
+        let rules = VersionedTenantDocument::new(
+            bucket.clone(),
+            SharedClock::clone(&clock),
+            "recording-rules",
+            "recording rules",
+        );
+        let windows = VersionedTenantDocument::new(bucket, clock, "recording-windows", "windows of recording rules");
         Self { rules, windows }
     }
 
@@ -60,7 +64,7 @@ impl RuleStore {
         now: Duration,
     ) -> Result<RulesById, StatusError> {
         if let Some(known) = known.as_ref()
-            && now.saturating_sub(known.read_at) < NumberedDocument::<RulesDocument>::CHANGE_DETECTION_WINDOW
+            && now.saturating_sub(known.read_at) < VersionedTenantDocument::<RulesDocument>::CHANGE_DETECTION_WINDOW
             && !self.rules.has_newer_version(tenant, &known.place).await?
         {
             return Ok(known.rules.clone());
@@ -78,20 +82,21 @@ impl RuleStore {
         // First write the empty object that marks the tenant as having rules. The evaluation finds tenants by these objects, so a stored
         // rule is never overlooked.
         let marked = self.rules.bucket().put(&format!("{TENANTS}{tenant}"), Bytes::new()).await;
-        marked.map_err(|error| StatusError::from_coded(&error))?;
+        marked.map_err(|error| StatusError::from_error_with_code(&error))?;
         self.rules.edit_in_place(tenant, |all| change(&mut all.rules)).await
     }
 
     /// All tenants that have any data in the bucket.
     pub(crate) async fn tenants_with_data(&self) -> Result<Vec<TenantId>, StatusError> {
         let listed = self.rules.bucket().list_folders("tenants/").await;
-        let names = listed.map_err(|error| StatusError::from_coded(&error))?;
+        let names = listed.map_err(|error| StatusError::from_error_with_code(&error))?;
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
 
     /// The tenants that have ever created rules through the API.
     pub(crate) async fn tenants(&self) -> Result<Vec<TenantId>, StatusError> {
-        let listed = self.rules.bucket().list(TENANTS).await.map_err(|error| StatusError::from_coded(&error))?;
+        let listed =
+            self.rules.bucket().list(TENANTS).await.map_err(|error| StatusError::from_error_with_code(&error))?;
         Ok(listed.iter().filter_map(|entry| TenantId::parse(entry.key.strip_prefix(TENANTS)?).ok()).collect())
     }
 }

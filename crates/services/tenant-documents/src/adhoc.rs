@@ -13,17 +13,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use flamelake_analysis::kind::{is_related_measurement, most_common_profile_type};
-use flamelake_analysis::reading::Note;
+use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::waste::list_cpu_waste_advice;
 use flamelake_api::adhocprofiles::v1;
 use flamelake_api::flamebearer::FlamebearerDocument;
-use flamelake_config::{LimitsSource, MaxNodes};
+use flamelake_config::{FlameGraphNodeLimit, LimitsSource};
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
-use flamelake_rpc::{Idempotent, RequestMemory, RpcRouter};
+use flamelake_rpc::{MethodIdempotence, RequestMemoryAccount, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 
 use self::store::{Store, StoredFile};
@@ -38,7 +38,7 @@ const MESSAGE_BYTES_MAX: usize = FILE_BYTES_MAX / 3 * 4 + (1 << 20);
 
 /// One profile from an uploaded file.
 #[derive(Clone, Debug)]
-pub struct AdHocPprof {
+pub struct UploadedPprofProfile {
     /// The value of the label `__name__`, such as `process_cpu`.
     pub name: String,
     /// The pprof message, optionally compressed with gzip.
@@ -48,7 +48,7 @@ pub struct AdHocPprof {
 }
 
 /// Converts a file of any supported format to pprof messages. The error text is returned to the user.
-pub type AdHocFileConverter = dyn Fn(&Bytes) -> Result<Vec<AdHocPprof>, String> + Send + Sync;
+pub type AdHocFileConverter = dyn Fn(&Bytes) -> Result<Vec<UploadedPprofProfile>, String> + Send + Sync;
 
 /// The service that stores and renders ad hoc profiles. Cheap to clone.
 #[derive(Clone)]
@@ -84,27 +84,35 @@ impl AdHocProfiles {
         let list = self.clone();
         let diff = self.clone();
         RpcRouter::new()
-            .unary(UPLOAD, Idempotent::No, move |context, request| {
+            .with_unary_method(UPLOAD, MethodIdempotence::No, move |context, request| {
                 let profiles = upload.clone();
-                async move { profiles.upload(context.tenants.single_for_read(WHAT)?, request).await }
+                async move { profiles.upload(context.tenants.single_tenant_for_read(WHAT)?, request).await }
             })
-            .body_limit(UPLOAD, MESSAGE_BYTES_MAX)
-            .unary("/adhocprofiles.v1.AdHocProfileService/Get", Idempotent::Yes, move |context, request| {
-                let profiles = get.clone();
-                async move { profiles.get(context.tenants.single_for_read(WHAT)?, request).await }
-            })
-            .unary(
-                "/adhocprofiles.v1.AdHocProfileService/List",
-                Idempotent::Yes,
-                move |context, _: v1::AdHocProfilesListRequest| {
-                    let profiles = list.clone();
-                    async move { profiles.list(context.tenants.single_for_read(WHAT)?).await }
+            .with_body_size_limit(UPLOAD, MESSAGE_BYTES_MAX)
+            .with_unary_method(
+                "/adhocprofiles.v1.AdHocProfileService/Get",
+                MethodIdempotence::Yes,
+                move |context, request| {
+                    let profiles = get.clone();
+                    async move { profiles.get(context.tenants.single_tenant_for_read(WHAT)?, request).await }
                 },
             )
-            .unary("/adhocprofiles.v1.AdHocProfileService/Diff", Idempotent::Yes, move |context, request| {
-                let profiles = diff.clone();
-                async move { profiles.diff(context.tenants.single_for_read(WHAT)?, request).await }
-            })
+            .with_unary_method(
+                "/adhocprofiles.v1.AdHocProfileService/List",
+                MethodIdempotence::Yes,
+                move |context, _: v1::AdHocProfilesListRequest| {
+                    let profiles = list.clone();
+                    async move { profiles.list(context.tenants.single_tenant_for_read(WHAT)?).await }
+                },
+            )
+            .with_unary_method(
+                "/adhocprofiles.v1.AdHocProfileService/Diff",
+                MethodIdempotence::Yes,
+                move |context, request| {
+                    let profiles = diff.clone();
+                    async move { profiles.diff(context.tenants.single_tenant_for_read(WHAT)?, request).await }
+                },
+            )
     }
 
     async fn upload(
@@ -114,7 +122,7 @@ impl AdHocProfiles {
     ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let text = request.profile.trim();
-        RequestMemory::current().reserve_bytes(text.len() / 4 * 3)?;
+        RequestMemoryAccount::current().reserve_bytes(text.len() / 4 * 3)?;
         let file = STANDARD.decode(text).map_err(|error| {
             StatusError::invalid_argument(format!("the profile is not base64 (RFC 4648, padded): {error}"))
         })?;
@@ -125,7 +133,7 @@ impl AdHocProfiles {
         let file = Bytes::from(file);
         let text_bytes = request.profile.len();
         drop(request.profile);
-        RequestMemory::current().release(text_bytes);
+        RequestMemoryAccount::current().release_bytes(text_bytes);
         let types = self.read(file.clone(), "").await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
         run_blocking(move || build_response(stored, &types, None, nodes)).await
@@ -208,11 +216,11 @@ impl AdHocProfiles {
         Ok(move || trees::build(formats(&file).map_err(StatusError::invalid_argument)?, &filter, &clock))
     }
 
-    fn nodes(&self, tenant: &TenantId, requested: Option<i64>) -> Result<MaxNodes, StatusError> {
+    fn nodes(&self, tenant: &TenantId, requested: Option<i64>) -> Result<FlameGraphNodeLimit, StatusError> {
         let limits = self.limits.for_tenant(tenant);
         let default = limits.max_flamegraph_nodes_default;
         let max = limits.max_flamegraph_nodes_max;
-        MaxNodes::check(requested.unwrap_or_default(), default, max)
+        FlameGraphNodeLimit::from_requested_limit(requested.unwrap_or_default(), default, max)
     }
 }
 
@@ -220,11 +228,11 @@ fn build_response(
     stored: StoredFile,
     types: &[TypeTree],
     wanted: Option<&str>,
-    nodes: MaxNodes,
+    nodes: FlameGraphNodeLimit,
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
     let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
     let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
-    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| Note::for_estimated_stacks().text));
+    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| QueryResultCaveat::for_estimated_stacks().text));
     if is_related_measurement(most_common_profile_type("cpu"), &chosen.profile_type.to_string()) {
         notes.extend(list_cpu_waste_advice(&chosen.tree));
     }
@@ -247,7 +255,7 @@ fn json(document: &FlamebearerDocument) -> Result<String, StatusError> {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StatusError> + Send + 'static,
 ) -> Result<T, StatusError> {
-    let memory = RequestMemory::current();
+    let memory = RequestMemoryAccount::current();
     flamelake_runtime::spawn_blocking(move || memory.set_current_for_closure(work))
         .await
         .map_err(|error| StatusError::internal(error.to_string()))?

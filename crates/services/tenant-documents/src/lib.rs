@@ -7,6 +7,6 @@ mod settings;
 mod adhoc;
 mod async_queries;
 
-pub use adhoc::{AdHocFileConverter, AdHocPprof, AdHocProfiles};
+pub use adhoc::{AdHocFileConverter, AdHocProfiles, UploadedPprofProfile};
 pub use async_queries::{AsyncQueries, AsyncQueriesDeps};
 pub use settings::TenantSettingsService;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use flamelake_api::settings::v1;
 use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLives};
-use flamelake_object_storage::{Bucket, NumberedDocument};
-use flamelake_rpc::{Idempotent, RpcRouter};
+use flamelake_object_storage::{Bucket, VersionedTenantDocument};
+use flamelake_rpc::{MethodIdempotence, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,7 @@ struct SettingsDocument {
 /// The service that stores each tenant's settings. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct TenantSettingsService {
-    store: NumberedDocument<SettingsDocument>,
+    store: VersionedTenantDocument<SettingsDocument>,
     clock: SharedClock,
     corrections: own_code::RecentCorrections,
     lives: TenantLives,
@@ -48,7 +48,7 @@ impl TenantSettingsService {
     /// Creates the service, which stores settings in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock, tenant_lives: TenantLives) -> Self {
         Self {
-            store: NumberedDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"),
+            store: VersionedTenantDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"),
             clock,
             corrections: Arc::default(),
             lives: tenant_lives,
@@ -66,17 +66,21 @@ impl TenantSettingsService {
         let set = self.clone();
         let delete = self.clone();
         RpcRouter::new()
-            .unary("/settings.v1.SettingsService/Get", Idempotent::Yes, move |context, _: v1::GetSettingsRequest| {
-                let settings = get.clone();
-                async move { settings.get(context.tenants.single_for_read("settings")?).await }
-            })
-            .unary("/settings.v1.SettingsService/Set", Idempotent::No, move |context, request| {
+            .with_unary_method(
+                "/settings.v1.SettingsService/Get",
+                MethodIdempotence::Yes,
+                move |context, _: v1::GetSettingsRequest| {
+                    let settings = get.clone();
+                    async move { settings.get(context.tenants.single_tenant_for_read("settings")?).await }
+                },
+            )
+            .with_unary_method("/settings.v1.SettingsService/Set", MethodIdempotence::No, move |context, request| {
                 let settings = set.clone();
-                async move { settings.set(context.tenants.single_for_read("settings")?, request).await }
+                async move { settings.set(context.tenants.single_tenant_for_read("settings")?, request).await }
             })
-            .unary("/settings.v1.SettingsService/Delete", Idempotent::No, move |context, request| {
+            .with_unary_method("/settings.v1.SettingsService/Delete", MethodIdempotence::No, move |context, request| {
                 let settings = delete.clone();
-                async move { settings.delete(context.tenants.single_for_read("settings")?, request).await }
+                async move { settings.delete(context.tenants.single_tenant_for_read("settings")?, request).await }
             })
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_outgoing::{HttpOptions, Redirects, read_at_most};
+use flamelake_outgoing::{HttpOptions, RedirectPolicy, read_body_within_limit};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::format_error_chain;
 use http::{HeaderMap, StatusCode, header};
@@ -108,11 +108,11 @@ struct ErrorResponse {
 impl Github {
     pub(crate) fn new(config: &VcsConfig, clock: SharedClock, requests: IntCounterVec) -> Result<Self, VcsError> {
         // GitHub responds with a redirect for a renamed repository.
-        let redirects = Redirects::SameOrigin;
+        let redirects = RedirectPolicy::SameOrigin;
         let needs_tls = config.api_url.starts_with("https:");
         let options = HttpOptions { redirects, needs_tls, ..HttpOptions::new(config.timeout) };
         Ok(Self {
-            http: options.build().map_err(VcsError::Client)?,
+            http: options.build_client().map_err(VcsError::Client)?,
             url: url("vcs.github.url", &config.url)?,
             api_url: url("vcs.github.api-url", &config.api_url)?,
             client_id: config.client_id.clone(),
@@ -272,7 +272,7 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
     let mut response = request.send().await.map_err(unreachable)?;
     let status = response.status();
     let headers = response.headers().clone();
-    let body = read_at_most(&mut response, bytes_max).await.map_err(unreachable)?;
+    let body = read_body_within_limit(&mut response, bytes_max).await.map_err(unreachable)?;
     if !status.is_success() {
         return Err(to_client_error(status, &headers, &body.unwrap_or_default()));
     }

@@ -5,7 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flamelake_api::vcs::v1;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_rpc::{Idempotent, Reply, RequestContext, RpcRouter};
+use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::metrics::Metric as _;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -77,31 +77,39 @@ impl SourceCodeService {
         let commit = self.clone();
         let commits = self.clone();
         RpcRouter::new()
-            .unary("/vcs.v1.VCSService/GithubApp", Idempotent::Yes, move |_, _: v1::GithubAppRequest| {
-                let vcs = app.clone();
-                async move { Ok(vcs.enabled()?.app()) }
-            })
-            .unary_with_headers("/vcs.v1.VCSService/GithubLogin", Idempotent::No, move |context, request| {
-                let vcs = log_in.clone();
-                async move { vcs.enabled()?.log_in(&context, request).await }
-            })
-            .unary_with_headers(
+            .with_unary_method(
+                "/vcs.v1.VCSService/GithubApp",
+                MethodIdempotence::Yes,
+                move |_, _: v1::GithubAppRequest| {
+                    let vcs = app.clone();
+                    async move { Ok(vcs.enabled()?.app()) }
+                },
+            )
+            .with_unary_method_returning_headers(
+                "/vcs.v1.VCSService/GithubLogin",
+                MethodIdempotence::No,
+                move |context, request| {
+                    let vcs = log_in.clone();
+                    async move { vcs.enabled()?.log_in(&context, request).await }
+                },
+            )
+            .with_unary_method_returning_headers(
                 "/vcs.v1.VCSService/GithubRefresh",
-                Idempotent::No,
+                MethodIdempotence::No,
                 move |context, _: v1::GithubRefreshRequest| {
                     let vcs = renew.clone();
                     async move { vcs.enabled()?.renew(&context).await }
                 },
             )
-            .unary("/vcs.v1.VCSService/GetFile", Idempotent::Yes, move |context, request| {
+            .with_unary_method("/vcs.v1.VCSService/GetFile", MethodIdempotence::Yes, move |context, request| {
                 let vcs = file.clone();
                 async move { vcs.enabled()?.file(&context, request).await }
             })
-            .unary("/vcs.v1.VCSService/GetCommit", Idempotent::Yes, move |context, request| {
+            .with_unary_method("/vcs.v1.VCSService/GetCommit", MethodIdempotence::Yes, move |context, request| {
                 let vcs = commit.clone();
                 async move { vcs.enabled()?.commit(&context, request).await }
             })
-            .unary("/vcs.v1.VCSService/GetCommits", Idempotent::Yes, move |context, request| {
+            .with_unary_method("/vcs.v1.VCSService/GetCommits", MethodIdempotence::Yes, move |context, request| {
                 let vcs = commits.clone();
                 async move { vcs.enabled()?.commits(&context, request).await }
             })
@@ -128,8 +136,8 @@ impl EnabledVcs {
         &self,
         context: &RequestContext,
         request: v1::GithubLoginRequest,
-    ) -> Result<Reply<v1::GithubLoginResponse>, StatusError> {
-        let tenant = context.tenants.single_for_read(FEATURE_NAME)?;
+    ) -> Result<ResponseWithHeaders<v1::GithubLoginResponse>, StatusError> {
+        let tenant = context.tenants.single_tenant_for_read(FEATURE_NAME)?;
         let code = request.authorization_code;
         if code.is_empty() || code.len() > CODE_BYTES_MAX {
             return Err(StatusError::invalid_argument(
@@ -143,10 +151,13 @@ impl EnabledVcs {
             token_expires_at: issued.expires_at_ms,
             refresh_token_expires_at: issued.refresh_expires_at_ms,
         };
-        Ok(Reply { message, headers: issued.headers })
+        Ok(ResponseWithHeaders { message, headers: issued.headers })
     }
 
-    async fn renew(&self, context: &RequestContext) -> Result<Reply<v1::GithubRefreshResponse>, StatusError> {
+    async fn renew(
+        &self,
+        context: &RequestContext,
+    ) -> Result<ResponseWithHeaders<v1::GithubRefreshResponse>, StatusError> {
         let (tenant, session) = self.session(context)?;
         let issued = self.issue_session(tenant, &self.github.renew(&session).await?, &context.headers)?;
         let message = v1::GithubRefreshResponse {
@@ -155,7 +166,7 @@ impl EnabledVcs {
             token_expires_at: issued.expires_at_ms,
             refresh_token_expires_at: issued.refresh_expires_at_ms,
         };
-        Ok(Reply { message, headers: issued.headers })
+        Ok(ResponseWithHeaders { message, headers: issued.headers })
     }
 
     async fn file(
@@ -235,7 +246,7 @@ impl EnabledVcs {
     }
 
     fn session<'a>(&self, context: &'a RequestContext) -> Result<(&'a TenantId, Session), StatusError> {
-        let tenant = context.tenants.single_for_read(FEATURE_NAME)?;
+        let tenant = context.tenants.single_tenant_for_read(FEATURE_NAME)?;
         let sealed = session::from_headers(&context.headers)?;
         let opened = self.sealer.open(tenant, sealed)?;
         Ok((tenant, opened.ok_or_else(|| unauthenticated("the session does not belong to this tenant: log in again"))?))

@@ -55,7 +55,7 @@ impl SessionCipher {
     }
 
     pub(crate) fn seal(&self, tenant: &TenantId, session: &Session) -> Result<String, StatusError> {
-        let sealed = self.cipher(tenant)?.seal(CONTEXT, session);
+        let sealed = self.cipher(tenant)?.encrypt(CONTEXT, session);
         sealed.ok_or_else(|| StatusError::internal("cannot encrypt the GitHub session cookie"))
     }
 
@@ -65,11 +65,11 @@ impl SessionCipher {
         if text.len() > TEXT_BYTES_MAX {
             return Ok(None);
         }
-        Ok(self.cipher(tenant)?.open(CONTEXT, text))
+        Ok(self.cipher(tenant)?.decrypt(CONTEXT, text))
     }
 
     fn cipher(&self, tenant: &TenantId) -> Result<CookieCipher, StatusError> {
-        let cipher = CookieCipher::derive(&self.secret, CONTEXT, tenant.as_str().as_bytes());
+        let cipher = CookieCipher::derive_from_secret(&self.secret, CONTEXT, tenant.as_str().as_bytes());
         cipher.ok_or_else(|| StatusError::internal("cannot derive the encryption key for the GitHub session cookie"))
     }
 }

@@ -19,7 +19,7 @@ const NO_PAGE: &str = "Flamelake is running, but this binary was built without i
     Meanwhile: Grafana's Grafana Pyroscope data source, or flamelake query --help\n";
 
 /// Returns the routes of the web UI: `/`, and the paths that older links use.
-pub fn routes() -> Router {
+pub fn web_ui_routes() -> Router {
     let page = || get(async |headers: HeaderMap| page("index.html", &headers));
     Router::new()
         .route("/", page())
@@ -88,7 +88,7 @@ mod tests {
     #[tokio::test]
     async fn older_addresses_lead_to_the_page_below_any_prefix() {
         for (path, location) in [("/ui", "./"), ("/ui/explore", "../"), ("/ui/a/b?x=/y", "../../")] {
-            let answer = routes().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
+            let answer = web_ui_routes().oneshot(Request::get(path).body(Body::empty()).unwrap()).await.unwrap();
             assert_eq!(
                 (answer.status(), answer.headers()[header::LOCATION].to_str().unwrap()),
                 (StatusCode::FOUND, location)

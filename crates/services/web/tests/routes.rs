@@ -1,14 +1,14 @@
 //! Tests the web UI's routes as a browser uses them, whether or not the UI is built into the binary.
 
 use axum::body::Body;
-use flamelake_web::{is_web_ui_embedded, routes};
+use flamelake_web::{is_web_ui_embedded, web_ui_routes};
 use http::{Request, Response, header};
 use http_body_util::BodyExt as _;
 use tower::ServiceExt as _;
 
 async fn get(path: &str) -> Response<Body> {
     let request = Request::get(path).header(header::ACCEPT_ENCODING, "gzip").body(Body::empty()).unwrap();
-    routes().merge(flamelake_web::static_asset_routes()).oneshot(request).await.unwrap()
+    web_ui_routes().merge(flamelake_web::static_asset_routes()).oneshot(request).await.unwrap()
 }
 
 async fn status(path: &str) -> u16 {
@@ -38,7 +38,7 @@ async fn what_the_page_loads_is_there() {
     if !is_web_ui_embedded() {
         let text = answer.into_body().collect().await.unwrap().to_bytes();
         assert!(text.starts_with(b"Flamelake is running") && text.windows(8).any(|words| words == b"make web"));
-        flamelake_testkit::tools::skip_not_installed(
+        flamelake_testkit::tools::skip_test_for_missing_tool(
             "what_the_page_loads_is_there",
             "npm",
             "the web UI is not built (make web)",
@@ -47,7 +47,7 @@ async fn what_the_page_loads_is_there() {
     }
     assert_eq!(answer.headers()[header::CONTENT_ENCODING], "gzip");
     let request = Request::get("/").body(Body::empty()).unwrap();
-    let page = routes()
+    let page = web_ui_routes()
         .merge(flamelake_web::static_asset_routes())
         .oneshot(request)
         .await

@@ -7,13 +7,13 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesRows};
+use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesRows};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{SymbolSource, SymbolTable};
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -22,8 +22,8 @@ const SERIES: usize = 20;
 const PROFILES: usize = 20;
 const SAMPLES: usize = 500;
 
-fn identity() -> BlockIdentity {
-    BlockIdentity {
+fn identity() -> BlockIdAndOrigin {
+    BlockIdAndOrigin {
         ulid: Ulid(1),
         tenant: TenantId::anonymous(),
         level: 0,
@@ -36,16 +36,16 @@ fn identity() -> BlockIdentity {
 /// power law.
 fn partition(factor: usize) -> PartitionRows {
     let mut random = StdRng::seed_from_u64(1);
-    let mut frame = FrameBuilder::cpu("bench").start_series(&[]);
+    let mut frame = ProfileFrameBuilder::cpu("bench").start_series(&[]);
     for number in 0..5_000 {
         let depth = random.random_range(5..25);
         let stack: Vec<String> =
             (0..depth).map(|level| format!("package.F{}", level * 9 + random.random_range(0..4_u32))).collect();
-        frame = frame.stack(&format!("{};leaf{number}", stack.join(";")), &[1]);
+        frame = frame.add_sample(&format!("{};leaf{number}", stack.join(";")), &[1]);
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame.build(), &mut stacks);
+    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|number| series(number, PROFILES * factor, &stacks, &mut random)).collect();
     PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }
@@ -73,7 +73,7 @@ fn series(number: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -
 }
 
 async fn sum(reader: &BlockReader) -> i64 {
-    let symbols = reader.symbols(0, SymbolDetail::Functions).await.expect("the block is whole");
+    let symbols = reader.read_partition_symbols(0, SymbolDetailLevel::Functions).await.expect("the block is whole");
     let mut sums = vec![0_i64; symbols.function_node_count() as usize];
     let all: Vec<u32> = (0..SERIES as u32).collect();
     let mut sink = |batch: SampleBatch<'_>| {
@@ -83,7 +83,10 @@ async fn sum(reader: &BlockReader) -> i64 {
     };
     let from = TimestampNs(0);
     let to = TimestampNs(i64::MAX);
-    reader.samples(0, &all, from, to, SampleColumns::default(), &mut sink).await.expect("the block is whole");
+    reader
+        .read_sample_batches(0, &all, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
+        .await
+        .expect("the block is whole");
     sums.iter().sum()
 }
 

@@ -17,13 +17,13 @@ pub struct TimePeriod {
 
 impl Default for TimePeriod {
     fn default() -> Self {
-        Self::ALWAYS
+        Self::UNBOUNDED
     }
 }
 
 impl TimePeriod {
     /// The unbounded period, which contains every timestamp.
-    pub const ALWAYS: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
+    pub const UNBOUNDED: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
 
     /// Splits the whole timeline into consecutive periods. Each timestamp in `period_starts_ns`, which must be ascending, begins a
     /// new period.
@@ -39,7 +39,7 @@ impl TimePeriod {
 
     /// Whether the period is unbounded, and so contains every timestamp.
     pub fn is_unbounded(&self) -> bool {
-        *self == Self::ALWAYS
+        *self == Self::UNBOUNDED
     }
 
     /// Returns the overlap of two periods, or `None` if they do not overlap.
@@ -69,7 +69,7 @@ pub struct LogRange {
 impl LogRange {
     /// Creates a range with all rows of the segments `after_segment < seq <= last_segment`, regardless of their timestamps.
     pub fn new(log_name: impl Into<String>, after_segment: u64, last_segment: u64) -> Self {
-        Self { log: log_name.into(), from: after_segment, to: last_segment, period: TimePeriod::ALWAYS }
+        Self { log: log_name.into(), from: after_segment, to: last_segment, period: TimePeriod::UNBOUNDED }
     }
 
     /// Whether the two ranges have rows in common.
@@ -86,7 +86,7 @@ impl LogRange {
     }
 
     /// Returns the parts of the range that are outside `excluded`.
-    pub fn without(self, excluded: &Self) -> Vec<Self> {
+    pub fn subtract_range(self, excluded: &Self) -> Vec<Self> {
         if !self.overlaps(excluded) {
             return vec![self];
         }
@@ -94,9 +94,9 @@ impl LogRange {
         // Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
         let common = Self { from: excluded.from.max(self.from), to: excluded.to.min(self.to), ..self.clone() };
         let earlier =
-            excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::ALWAYS });
+            excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::UNBOUNDED });
         let later =
-            excluded.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::ALWAYS });
+            excluded.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::UNBOUNDED });
         let other_times = earlier.into_iter().chain(later).filter_map(|period| common.restrict_to_period(period));
         let other_segments = [Self { to: common.from, ..self.clone() }, Self { from: common.to, ..self }];
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
@@ -104,7 +104,7 @@ impl LogRange {
 
     /// Merges adjacent or overlapping ranges. It first merges ranges with the same log segments whose time periods touch. It then merges
     /// ranges with the same time period whose segments touch.
-    pub fn merge_touching(mut ranges: Vec<Self>) -> Vec<Self> {
+    pub fn merge_adjacent_or_overlapping(mut ranges: Vec<Self>) -> Vec<Self> {
         ranges.sort_by(|a, b| (&a.log, a.from, a.to, a.period).cmp(&(&b.log, b.from, b.to, b.period)));
         ranges.dedup_by(|next, last| {
             let touches = (&last.log, last.from, last.to) == (&next.log, next.from, next.to)
@@ -164,7 +164,10 @@ mod tests {
     fn touching_ranges_of_a_log_become_one() {
         let range = LogRange::new;
         let ranges = vec![range("b", 5, 9), range("a", 10, 20), range("a", 0, 4), range("a", 4, 7), range("b", 5, 9)];
-        assert_eq!(LogRange::merge_touching(ranges), [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]);
+        assert_eq!(
+            LogRange::merge_adjacent_or_overlapping(ranges),
+            [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]
+        );
     }
 
     #[test]
@@ -172,7 +175,7 @@ mod tests {
         let whole = LogRange::new("a", 0, 6);
         for period in TimePeriod::split_timeline_at(&[2, 4]) {
             let hole = LogRange { period, ..LogRange::new("a", 1, 3) };
-            let parts = [whole.clone().without(&hole), vec![hole]].concat();
+            let parts = [whole.clone().subtract_range(&hole), vec![hole]].concat();
             for (seq, time) in (0..6).flat_map(|seq| (0..6).map(move |time| (seq, time))) {
                 let row = LogRange {
                     period: TimePeriod { first_ns: time, last_ns: time },
@@ -180,7 +183,7 @@ mod tests {
                 };
                 assert_eq!(parts.iter().filter(|part| part.overlaps(&row)).count(), 1, "{row:?}");
             }
-            assert_eq!(LogRange::merge_touching(parts), std::slice::from_ref(&whole));
+            assert_eq!(LogRange::merge_adjacent_or_overlapping(parts), std::slice::from_ref(&whole));
         }
     }
 }

@@ -13,18 +13,18 @@ use xxhash_rust::xxh3::Xxh3;
 
 pub use crate::log_range::{LogRange, LogRanges, TimePeriod};
 use crate::shard::Shard;
-use crate::summary::{BlockNameBloomFilter, BlockSummary};
+use crate::summary::{BlockSummary, ServiceAndProfileTypeBloomFilter};
 
 /// The first version of the block format, which every release can read. Ingesters write blocks in this version.
 pub const FIRST_BLOCK_VERSION: u32 = 1;
 /// The version of the block format that introduced shards, which are blocks that hold only a subset of a tenant's services.
 pub const BLOCK_VERSION_WITH_SHARDS: u32 = 2;
 /// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`TimePeriod`].
-pub const BLOCK_VERSION_WITH_PERIODS: u32 = 3;
+pub const BLOCK_VERSION_WITH_TIME_PERIODS: u32 = 3;
 /// The highest version of the block format that this release can read.
-pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_PERIODS;
+pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_TIME_PERIODS;
 /// Name of the metadata file in the block's folder.
-pub const META_FILE: &str = "block.json";
+pub const BLOCK_META_FILE_NAME: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
 /// ranges.
 pub(crate) const WHOLE_FILE_BYTES_MAX: u64 = 1024 * 1024;
@@ -37,16 +37,16 @@ const PREFIX: &str = "{\"crc32c\":\"";
 /// measurement.
 pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::SERVICE_NAME,
-    label_name::SERVICE_NAME_PRIVATE,
+    label_name::SERVICE_NAME_SERVER_COPY,
     label_name::NAME,
     label_name::PROFILE_TYPE,
     label_name::SAMPLE_TYPE,
     label_name::SAMPLE_UNIT,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
-    label_name::EMPTY_PROFILE_TYPE,
+    label_name::TYPE_OF_EMPTY_PROFILES,
     label_name::SNAPSHOT_SAMPLE_TYPES,
-    label_name::STRIPPED_BY_SAMPLING,
+    label_name::STACKS_DROPPED_BY_SAMPLING,
 ];
 
 /// Consecutive rows of one table.
@@ -292,7 +292,7 @@ impl BlockMeta {
 
     /// Whether the label `label` may have been dropped when the block's profiles were replaced by hourly sums. If so, a
     /// series without the label may still contain profiles that had it.
-    pub fn may_lack_label(&self, label: &str) -> bool {
+    pub fn may_have_dropped_label(&self, label: &str) -> bool {
         self.is_hourly
             && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&label)
             && ![label_name::HOURLY_SUM_WEIGHT, label_name::TENANT_ID].contains(&label)
@@ -300,9 +300,9 @@ impl BlockMeta {
     }
 
     /// Whether the label that `matcher` tests may have been dropped when the block's profiles were replaced by hourly sums. Returns false
-    /// for the matcher `=~".*"`, which matches whether or not the label exists. See [`may_lack_label`](Self::may_lack_label).
-    pub fn may_lack_label_of_matcher(&self, matcher: &Matcher) -> bool {
-        self.may_lack_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
+    /// for the matcher `=~".*"`, which matches whether or not the label exists. See [`may_have_dropped_label`](Self::may_have_dropped_label).
+    pub fn may_have_dropped_label_tested_by(&self, matcher: &Matcher) -> bool {
+        self.may_have_dropped_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }
 
     /// Number of partitions.
@@ -363,7 +363,7 @@ impl BlockMeta {
             profiles: self.sum(|part| part.profiles),
             samples: self.sum(|part| part.samples),
             digest: format!("{:032x}", digest.digest128()),
-            filter: BlockNameBloomFilter::new(&services, &types),
+            filter: ServiceAndProfileTypeBloomFilter::new(&services, &types),
         }
     }
 

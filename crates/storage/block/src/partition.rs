@@ -33,7 +33,7 @@ pub struct PartitionStream<'a> {
 impl From<PartitionRows> for PartitionStream<'_> {
     fn from(mut rows: PartitionRows) -> Self {
         rows.series.sort_by(|a, b| a.labels.cmp(&b.labels));
-        let mut used_stacks = new_used_stack_flags(&*rows.symbols);
+        let mut used_stacks = all_stacks_marked_unused(&*rows.symbols);
         for stack in rows.series.iter().flat_map(|series| &series.stacks) {
             used_stacks[*stack as usize] = true;
         }
@@ -48,7 +48,7 @@ impl From<PartitionRows> for PartitionStream<'_> {
 }
 
 /// Returns the initial value of [`PartitionStream::used_stacks`], which is `false` for every stack.
-pub fn new_used_stack_flags(symbols: &dyn SymbolSource) -> Vec<bool> {
+pub fn all_stacks_marked_unused(symbols: &dyn SymbolSource) -> Vec<bool> {
     vec![false; (symbols.stack_count() as usize).max(1)]
 }
 

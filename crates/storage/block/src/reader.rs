@@ -21,14 +21,14 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, yield_to_other_tasks};
-use flamelake_symbols::{SymbolDetail, SymbolSource};
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, boxed, yield_to_other_tasks};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{READ_AHEAD_BYTES_MAX, ReadAheadGuard, ReadRequirements, SampleReadMode};
+pub use self::ahead::{PartitionDataToRead, READ_AHEAD_BYTES_MAX, ReadAheadGuard, SampleReadMode};
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
@@ -38,8 +38,8 @@ use self::samples::{Piece, Samples, batches, column_names, piece_positions, piec
 pub use self::samples_ahead::SampleFetchPlan;
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
 use self::table_reader::TableReader;
-use crate::meta::{BlockMeta, FileMeta, META_FILE, PartitionMeta, RowRange, Ulid};
-use crate::sums::PushSummaryRow;
+use crate::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, PartitionMeta, RowRange, Ulid};
+use crate::sums::ProfileTotalsRow;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
@@ -136,15 +136,15 @@ struct PartitionCache {
 }
 
 /// The lazily decoded rows of one section of the table `pushes`.
-type PushSection = OnceCell<Box<[PushSummaryRow]>>;
+type PushSection = OnceCell<Box<[ProfileTotalsRow]>>;
 
 impl BlockReader {
     /// Opens a block by reading and validating its `block.json`. The Parquet files are read later, on demand.
     #[boxed]
     pub async fn open(bucket: Bucket, tenant: &TenantId, ulid: Ulid) -> Result<Self, ReadError> {
         let folder = block_folder(tenant, ulid);
-        let file = || META_FILE.to_owned();
-        let bytes = bucket.get(&format!("{folder}{META_FILE}")).await;
+        let file = || BLOCK_META_FILE_NAME.to_owned();
+        let bytes = bucket.get(&format!("{folder}{BLOCK_META_FILE_NAME}")).await;
         let bytes = bytes.map_err(|source| ReadError::Storage { file: file(), block: ulid, source })?;
         let damaged = |reason: String| ReadError::Damaged { file: file(), block: ulid, reason };
         let meta = BlockMeta::from_json(&bytes).map_err(|error| damaged(error.to_string()))?;
@@ -206,18 +206,21 @@ impl BlockReader {
 
     /// Returns the series of a partition, sorted by labels. They are decoded once and cached.
     #[boxed]
-    pub async fn series(&self, partition_number: u16) -> Result<Arc<[SeriesEntry]>, ReadError> {
+    pub async fn read_partition_series(
+        &self,
+        partition_number: u16,
+    ) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ReadError> {
         Ok(Arc::clone(&self.series_index(partition_number).await?.entries))
     }
 
-    /// Whether the series of a partition are cached, so that [`series`](Self::series) sends no request.
+    /// Whether the series of a partition are cached, so that [`read_partition_series`](Self::read_partition_series) sends no request.
     pub fn are_series_cached(&self, partition_number: u16) -> bool {
         self.kept(partition_number).is_ok_and(|kept| kept.series.initialized())
     }
 
     /// Calls `sink` once per requested series, with the index of the series and its profiles within `[from, to]`. A series without such
     /// profiles is skipped. The row numbers of samples in each `ProfileRow` are internal to the block, so the caller must not use them.
-    pub async fn profiles(
+    pub async fn read_profile_rows(
         &self,
         partition_number: u16,
         series_indexes: &[u32],
@@ -237,13 +240,13 @@ impl BlockReader {
 
     /// Passes the samples of the requested series within `[from, to]` to `sink`, in batches. A batch holds all samples of the profiles that
     /// it lists, and no others.
-    pub async fn samples(
+    pub async fn read_sample_batches(
         &self,
         partition_number: u16,
         series_indexes: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
         let index = self.index(partition_number).await?;
@@ -251,7 +254,7 @@ impl BlockReader {
         if wanted.is_empty() {
             return Ok(());
         }
-        if columns == SampleColumns::default() {
+        if columns == OptionalSampleColumnsToRead::default() {
             return self.emit_samples(partition_number, index, &wanted, sink).await;
         }
         for batch in batches(&wanted, BATCH_SAMPLES_MAX) {
@@ -273,22 +276,26 @@ impl BlockReader {
 
     /// Returns the symbols of a partition. Each level of detail is decoded once and cached, unless the reader's cache is full.
     #[boxed]
-    pub async fn symbols(
+    pub async fn read_partition_symbols(
         &self,
         partition_number: u16,
-        detail: SymbolDetail,
+        detail: SymbolDetailLevel,
     ) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(partition_number)?;
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);
         }
-        let is_kept = detail == SymbolDetail::Functions && kept.trees.initialized();
+        let is_kept = detail == SymbolDetailLevel::Functions && kept.trees.initialized();
         if !is_kept && self.memory_bytes() > self.kept_bytes_max {
             return Ok(Arc::new(Box::pin(self.decode_symbols(partition_number, detail)).await?));
         }
         let symbols = match detail {
-            SymbolDetail::Functions => kept.functions.get_or_try_init(|| self.read_functions(partition_number)).await?,
-            SymbolDetail::Locations => kept.locations.get_or_try_init(|| self.read_locations(partition_number)).await?,
+            SymbolDetailLevel::Functions => {
+                kept.functions.get_or_try_init(|| self.read_functions(partition_number)).await?
+            }
+            SymbolDetailLevel::Locations => {
+                kept.locations.get_or_try_init(|| self.read_locations(partition_number)).await?
+            }
         };
         Ok(Arc::clone(symbols) as Arc<dyn SymbolSource>)
     }
@@ -296,7 +303,7 @@ impl BlockReader {
     /// Calls `sink` with the name and source file of each function of a partition, sorted by name. Reads two columns of one table and does
     /// not cache them.
     #[boxed]
-    pub async fn functions(
+    pub async fn read_function_names_and_files(
         &self,
         partition_number: u16,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
@@ -339,7 +346,7 @@ impl BlockReader {
     }
 
     fn damaged_meta(&self, reason: String) -> ReadError {
-        ReadError::Damaged { file: META_FILE.to_owned(), block: self.meta.ulid, reason }
+        ReadError::Damaged { file: BLOCK_META_FILE_NAME.to_owned(), block: self.meta.ulid, reason }
     }
 
     /// Returns the cached data of a partition.
@@ -432,13 +439,13 @@ impl BlockReader {
     }
 
     /// Decodes symbols without caching them.
-    async fn decode_symbols(&self, part: u16, detail: SymbolDetail) -> Result<BlockSymbols, ReadError> {
+    async fn decode_symbols(&self, part: u16, detail: SymbolDetailLevel) -> Result<BlockSymbols, ReadError> {
         let trees = match self.kept(part)?.trees.get() {
             Some(trees) => Arc::clone(trees),
             None => Arc::new(self.decode_trees(part).await?),
         };
         let location_table =
-            if detail == SymbolDetail::Locations { Some(self.decode_location_table(part).await?) } else { None };
+            if detail == SymbolDetailLevel::Locations { Some(self.decode_location_table(part).await?) } else { None };
         Ok(BlockSymbols::new(trees, location_table))
     }
 
@@ -505,7 +512,7 @@ impl BlockReader {
         part: u16,
         table: Table,
         rows: &[Range<u64>],
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
     ) -> Result<Samples, ReadError> {
         let stacks = self.rows(part, Table::Stacks)?;
         let stack_count = u32::try_from(stacks.end - stacks.start).unwrap_or(u32::MAX);
@@ -523,7 +530,7 @@ impl BlockReader {
         table: Table,
         index: Option<PartitionIndex<'_>>,
         batch: &[Piece<'_>],
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Samples, ReadError> {
         let first = self.rows(part, table)?.start;
@@ -535,7 +542,7 @@ impl BlockReader {
             since_pause += rows.len();
             samples.multiply(rows.clone(), index.map_or(1, |index| index.scale(piece.series)));
             samples.emit(piece.series, piece.profiles, rows, sink);
-            if since_pause >= STEPS_BETWEEN_PAUSES {
+            if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
                 yield_to_other_tasks().await;
                 since_pause = 0;
             }

@@ -33,7 +33,7 @@ impl TryFrom<StoredShard> for Shard {
 
 impl Shard {
     /// The shard of all services.
-    pub const WHOLE: Self = Self { bits: 0, index: 0 };
+    pub const ALL_SERVICES: Self = Self { bits: 0, index: 0 };
     /// Maximum length of a shard's hash prefix in bits. A tenant has at most `2^BITS_MAX` shards.
     pub const BITS_MAX: u8 = 16;
 
@@ -56,7 +56,7 @@ impl Shard {
     }
 
     /// Returns the hash prefix as a number.
-    pub fn index(self) -> u32 {
+    pub fn prefix_value(self) -> u32 {
         self.index
     }
 
@@ -89,7 +89,7 @@ impl Shard {
     }
 
     /// Returns the shards that together cover this shard except for `excluded`. This shard must contain `excluded`.
-    pub fn without(self, excluded: Self) -> impl Iterator<Item = Self> {
+    pub fn subtract_shard(self, excluded: Self) -> impl Iterator<Item = Self> {
         // Walk up the binary tree of prefixes from `excluded`. The siblings along that path cover exactly the rest.
         let path = [excluded].into_iter().chain(excluded.ancestors()).take_while(move |step| step.bits > self.bits);
         path.map(|step| Self { index: step.index ^ 1, ..step })
@@ -109,7 +109,7 @@ mod tests {
     /// The hash of a service must never change, or queries would look for the service in the wrong blocks.
     #[test]
     fn services_stay_where_they_are() {
-        assert_eq!(["", "checkout"].map(|name| Shard::for_service(name).index()), [0x2d06, 0xc959]);
+        assert_eq!(["", "checkout"].map(|name| Shard::for_service(name).prefix_value()), [0x2d06, 0xc959]);
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
             let count = |parts: Vec<Shard>| parts.iter().filter(|part| part.contains(service)).count();
             let expected = usize::from(shard.contains(service));
             assert_eq!(count(shard.split(3).collect()), expected);
-            assert_eq!(count(shard.without(part).chain([part]).collect()), expected);
+            assert_eq!(count(shard.subtract_shard(part).chain([part]).collect()), expected);
             assert_eq!(service.split(4).collect::<Vec<_>>(), [service]);
         }
     }

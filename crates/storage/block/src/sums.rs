@@ -6,14 +6,14 @@
 //!
 //! A stored step has sums for the whole partition. So `block.json` alone shows whether a query needs single profiles, and for which times.
 
-use flamelake_model::coverage::PushSummary;
+use flamelake_model::coverage::ConsecutivePushesSummary;
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
 
 use crate::meta::PartitionMeta;
 
 /// Minimum number of profiles for which a partition gets precomputed sums. A smaller partition is read just as quickly
 /// without them.
-pub const PROFILES_MIN_FOR_SUMS: u64 = 1000;
+pub const PROFILES_MIN_FOR_PRECOMPUTED_SUMS: u64 = 1000;
 /// The minimum length of a query's time range for reading totals that were added up over many processes. A rate from such totals can be off
 /// by the time between two pushes. That error would matter in a shorter range.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
@@ -21,7 +21,7 @@ pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 /// The kind of rows in one section of the table `pushes`, which holds precomputed totals of profiles. A *pool* is a group of continuously
 /// profiled processes whose totals were added up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PushSectionKind {
+pub enum ProfileTotalsSectionKind {
     /// Each row assigns a series to a pool, which is a group of processes whose profile totals are added up. These rows reuse two fields.
     /// `total` holds the index of the pool's first series. `duration_ns` holds the pool's ratio of elapsed time to profiled time, as a
     /// scaled integer.
@@ -37,30 +37,30 @@ pub enum PushSectionKind {
 
 /// Identifies a section of the table `pushes`, which holds precomputed totals of profiles. The first field is the kind of rows. The second
 /// is the length in milliseconds of the time interval that each row sums up.
-pub type PushSectionId = (PushSectionKind, i64);
+pub type ProfileTotalsSectionId = (ProfileTotalsSectionKind, i64);
 
 /// All sections of the table `pushes`, in the order in which their rows are stored.
-pub(crate) const SECTIONS: [PushSectionId; 8] = [
-    (PushSectionKind::Members, 0),
-    (PushSectionKind::Pools, HOUR_MS),
-    (PushSectionKind::Pools, 5 * MINUTE_MS),
-    (PushSectionKind::Pools, MINUTE_MS),
-    (PushSectionKind::Unpooled, HOUR_MS),
-    (PushSectionKind::Pooled, HOUR_MS),
-    (PushSectionKind::Unpooled, 5 * MINUTE_MS),
-    (PushSectionKind::Pooled, 5 * MINUTE_MS),
+pub(crate) const SECTIONS: [ProfileTotalsSectionId; 8] = [
+    (ProfileTotalsSectionKind::Members, 0),
+    (ProfileTotalsSectionKind::Pools, HOUR_MS),
+    (ProfileTotalsSectionKind::Pools, 5 * MINUTE_MS),
+    (ProfileTotalsSectionKind::Pools, MINUTE_MS),
+    (ProfileTotalsSectionKind::Unpooled, HOUR_MS),
+    (ProfileTotalsSectionKind::Pooled, HOUR_MS),
+    (ProfileTotalsSectionKind::Unpooled, 5 * MINUTE_MS),
+    (ProfileTotalsSectionKind::Pooled, 5 * MINUTE_MS),
 ];
 
 /// A row of the table `pushes`. It summarises consecutive profiles of one series within one fixed time interval, such as an hour.
 #[derive(Clone, Copy, Debug)]
-pub struct PushSummaryRow {
+pub struct ProfileTotalsRow {
     /// Index of the series in its partition.
     pub series: u32,
     /// The index of the series under which these profiles are counted as pushes. One push can be split into several series of the same
     /// profile type. It must count only once, so this is the first of those series.
     pub owner: u32,
     /// The number, times and durations of the summarised profiles.
-    pub summary: PushSummary,
+    pub summary: ConsecutivePushesSummary,
     /// The sum of the profiles' totals. It wraps on overflow.
     pub total: i64,
 }
@@ -68,7 +68,7 @@ pub struct PushSummaryRow {
 /// The time range of a query, divided into intervals of `cell_ms` milliseconds, which are called cells. The query returns one value per
 /// interval. The boundaries between intervals are the multiples of `cell_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QueryTimeCells {
+pub struct QueryRangeInIntervals {
     /// Start of the range in Unix milliseconds, inclusive.
     pub from_ms: i64,
     /// End of the range in Unix milliseconds, inclusive.
@@ -83,20 +83,20 @@ pub struct QueryTimeCells {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UsablePrecomputedSums {
     /// The number, duration and total value of the profiles of each individual series.
-    Pushes(QueryTimeCells),
+    Pushes(QueryRangeInIntervals),
     /// Like `Pushes`, but the totals of continuously profiled processes are read already added up, in groups that are called pools.
-    Pools(QueryTimeCells),
+    Pools(QueryRangeInIntervals),
     /// The values per stack, summed over all series of a service.
-    Stacks(QueryTimeCells),
+    Stacks(QueryRangeInIntervals),
 }
 
 /// Says which precomputed profile totals a query reads from the table `pushes`, and for which times it must read individual profiles
 /// instead.
 #[derive(Clone, Debug, Default)]
-pub struct PushReadPlan {
+pub struct ProfileTotalsReadPlan {
     /// The sections of the table `pushes` to read. Only rows that are within the query's range and outside the gaps are
     /// used.
-    pub sections: Vec<PushSectionId>,
+    pub sections: Vec<ProfileTotalsSectionId>,
     /// The time intervals for which the query must read individual profiles. Their precomputed totals cannot be used, because the query
     /// needs only a part of the interval, or splits it between two result values.
     ///
@@ -104,14 +104,14 @@ pub struct PushReadPlan {
     pub gaps: Vec<(i64, i64)>,
 }
 
-impl PushReadPlan {
+impl ProfileTotalsReadPlan {
     /// Creates a plan that uses no precomputed totals, and reads the individual profiles of the whole time range.
-    pub fn without_sums() -> Self {
+    pub fn without_precomputed_sums() -> Self {
         Self { sections: Vec::new(), gaps: vec![(i64::MIN, i64::MAX)] }
     }
 }
 
-impl QueryTimeCells {
+impl QueryRangeInIntervals {
     /// Divides the inclusive time range `[from, to]` into intervals of `interval_ms` milliseconds. The query returns one value per interval.
     pub fn new(from: TimestampNs, to: TimestampNs, interval_ms: i64) -> Self {
         Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms: interval_ms }
@@ -120,12 +120,12 @@ impl QueryTimeCells {
     /// Clips an interval, given by its first and last millisecond, to the query's time range. Returns the first and last nanosecond of the
     /// result.
     pub fn clip_to_query_range(self, (from_ms, to_ms): (i64, i64)) -> (TimestampNs, TimestampNs) {
-        (TimestampMs(from_ms.max(self.from_ms)).to_ns(), TimestampMs(to_ms.min(self.to_ms)).last_ns())
+        (TimestampMs(from_ms.max(self.from_ms)).to_ns(), TimestampMs(to_ms.min(self.to_ms)).last_ns_of_millisecond())
     }
 
     /// Lists those of the query's time intervals in which a partition may have profiles. The query returns one value per interval. Each
     /// interval is returned as a time range of its own, which is not divided further.
-    pub fn cells_overlapping_partition(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
+    pub fn intervals_overlapping_partition(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
         let (first_ms, last_ms) = time_range_ms(partition);
         let length = self.cell_ms;
         (first_ms.max(self.from_ms).div_euclid(length)..=last_ms.min(self.to_ms).div_euclid(length)).map(move |cell| {
@@ -145,8 +145,9 @@ impl QueryTimeCells {
         // If the cell length is a multiple of `step_ms`, cell boundaries never cut through a summed interval. Only the two ends of the
         // range can.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
-        let edges =
-            cells.cells_overlapping_partition(partition).flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
+        let edges = cells
+            .intervals_overlapping_partition(partition)
+            .flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
         let cuts = edges.filter(|edge| first_ms < *edge && *edge <= last_ms && edge % step_ms != 0);
         let mut gaps: Vec<_> =
             cuts.map(|edge| edge - edge.rem_euclid(step_ms)).map(|start| (start, start + step_ms - 1)).collect();
@@ -158,50 +159,52 @@ impl QueryTimeCells {
     ///
     /// The first plan reads totals that are already added up over groups of processes, which are called pools. It is `None` if the query
     /// cannot use them. The second plan reads the remaining series individually.
-    pub fn plan_push_reads(
+    pub fn plan_profile_totals_reads(
         self,
         partition: &PartitionMeta,
         may_combine_processes: bool,
-    ) -> (Option<PushReadPlan>, PushReadPlan) {
+    ) -> (Option<ProfileTotalsReadPlan>, ProfileTotalsReadPlan) {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
         };
-        let plan = |whose: &[PushSectionKind]| {
+        let plan = |whose: &[ProfileTotalsSectionKind]| {
             let own = || stored().filter(|section| whose.contains(&section.0));
             // Choose among the stored interval lengths. Prefer the longest one that divides `cell_ms`, the time per result value, because
             // no sum is then split between two values. Otherwise use the shortest one, provided that `cell_ms` is at least four times as
             // long. Most sums are then still usable.
             let shortest = || own().next_back().filter(|section| section.1 * 4 <= self.cell_ms);
             let (_, step_ms) = own().find(|section| self.cell_ms % section.1 == 0).or_else(shortest)?;
-            Some(PushReadPlan {
+            Some(ProfileTotalsReadPlan {
                 sections: own().filter(|section| section.1 == step_ms).collect(),
                 gaps: self.gaps(partition, step_ms),
             })
         };
         let (first_ms, last_ms) = time_range_ms(partition);
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
-        let pools = (may_combine_processes && is_long).then(|| plan(&[PushSectionKind::Pools])).flatten();
+        let pools = (may_combine_processes && is_long).then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
         let others = match pools {
-            Some(_) if stored().all(|section| section.0 != PushSectionKind::Unpooled) => Some(PushReadPlan::default()),
-            Some(_) => plan(&[PushSectionKind::Unpooled]),
-            None => plan(&[PushSectionKind::Unpooled, PushSectionKind::Pooled]),
+            Some(_) if stored().all(|section| section.0 != ProfileTotalsSectionKind::Unpooled) => {
+                Some(ProfileTotalsReadPlan::default())
+            }
+            Some(_) => plan(&[ProfileTotalsSectionKind::Unpooled]),
+            None => plan(&[ProfileTotalsSectionKind::Unpooled, ProfileTotalsSectionKind::Pooled]),
         };
-        (pools, others.unwrap_or_else(PushReadPlan::without_sums))
+        (pools, others.unwrap_or_else(ProfileTotalsReadPlan::without_precomputed_sums))
     }
 }
 
 impl UsablePrecomputedSums {
     /// Returns which sections of the table `pushes`, which holds precomputed profile totals, a query reads from a partition. Also returns
     /// whether the query needs individual profiles too.
-    pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<PushSectionId>, bool) {
+    pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<ProfileTotalsSectionId>, bool) {
         match self {
             Self::Stacks(cells) => {
                 let step_ms = i64::from(partition.tables.service_step_s) * 1000;
                 (Vec::new(), step_ms == 0 || !cells.gaps(partition, step_ms).is_empty())
             }
             Self::Pushes(cells) | Self::Pools(cells) => {
-                let (pools, others) = cells.plan_push_reads(partition, matches!(self, Self::Pools(_)));
+                let (pools, others) = cells.plan_profile_totals_reads(partition, matches!(self, Self::Pools(_)));
                 let plans = || pools.iter().chain([&others]);
                 let sections = pools.iter().map(|_| SECTIONS[0]).chain(plans().flat_map(|plan| plan.sections.clone()));
                 (sections.collect(), plans().any(|plan| !plan.gaps.is_empty()))

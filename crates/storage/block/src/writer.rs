@@ -33,17 +33,17 @@ pub use self::spool::UPLOAD_PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
 use crate::meta::{
-    BLOCK_VERSION_WITH_PERIODS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION, LogRange, META_FILE,
-    PartitionMeta, PartitionRowRanges, RowRange, Ulid,
+    BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_SHARDS, BLOCK_VERSION_WITH_TIME_PERIODS, BlockMeta, FIRST_BLOCK_VERSION,
+    LogRange, PartitionMeta, PartitionRowRanges, RowRange, Ulid,
 };
 use crate::partition::PartitionStream;
 use crate::shard::Shard;
-use crate::sums::PROFILES_MIN_FOR_SUMS;
+use crate::sums::PROFILES_MIN_FOR_PRECOMPUTED_SUMS;
 use crate::table::{TABLES, Table};
 
 /// The metadata of a block that cannot be derived from its rows.
 #[derive(Clone, Debug)]
-pub struct BlockIdentity {
+pub struct BlockIdAndOrigin {
     /// Id of the block.
     pub ulid: Ulid,
     /// The tenant that owns the block.
@@ -121,7 +121,7 @@ pub const PARTITIONS_MAX: usize = 65_535;
 /// Encodes a block. This is CPU-bound, so do not call it on an async thread. Partitions are consumed one at a time, so the caller can build
 /// them lazily. A block has at most [`PARTITIONS_MAX`] partitions, with fewer than 2³² samples each.
 pub fn write_block<'a>(
-    identity: BlockIdentity,
+    identity: BlockIdAndOrigin,
     partitions: impl Iterator<Item = impl Into<PartitionStream<'a>>>,
 ) -> Result<FinishedBlock, WriteError> {
     let mut writer = BlockWriter::new(identity.ulid)?;
@@ -156,7 +156,7 @@ impl std::fmt::Debug for BlockWriter {
 }
 
 /// A partition whose symbols have been written, and to which series can be added.
-pub struct OpenPartition {
+pub struct PartitionBeingWritten {
     rows: SeriesWriter,
     /// Maps each stack id of the input symbols to its row in the table `stacks`.
     new_stacks: Vec<u32>,
@@ -166,9 +166,9 @@ pub struct OpenPartition {
     native_build_ids: Vec<String>,
 }
 
-impl std::fmt::Debug for OpenPartition {
+impl std::fmt::Debug for PartitionBeingWritten {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("OpenPartition").field("types", &self.types).finish_non_exhaustive()
+        f.debug_struct("PartitionBeingWritten").field("types", &self.types).finish_non_exhaustive()
     }
 }
 
@@ -197,7 +197,7 @@ impl BlockWriter {
     /// Makes the writer also precompute the sums of each series over 6 hours and over a day, and the [sums over whole
     /// services](crate::sums). A release that supports only block version 1 treats such long intervals as damage.
     #[must_use]
-    pub fn with_long_rollups(self) -> Self {
+    pub fn with_multi_hour_rollups_and_service_sums(self) -> Self {
         Self { with_long_rollups: true, ..self }
     }
 
@@ -246,7 +246,7 @@ impl BlockWriter {
         symbols: &dyn SymbolSource,
         used_stacks: Vec<bool>,
         sample_count: u64,
-    ) -> Result<OpenPartition, WriteError> {
+    ) -> Result<PartitionBeingWritten, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
         if self.partitions.len() >= PARTITIONS_MAX {
             return Err(too_large("more than 65,535 partitions"));
@@ -265,11 +265,11 @@ impl BlockWriter {
         rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(sample_count));
         let native_build_ids = used.native_build_ids();
         let types = BTreeSet::new();
-        Ok(OpenPartition { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
+        Ok(PartitionBeingWritten { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
     }
 
     /// Adds the next series to a partition. Series must be added in the order of their labels.
-    pub fn write_series(&mut self, open: &mut OpenPartition, series: SeriesRows) -> Result<(), WriteError> {
+    pub fn write_series(&mut self, open: &mut PartitionBeingWritten, series: SeriesRows) -> Result<(), WriteError> {
         open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
         let mut failed = Ok(());
@@ -282,8 +282,8 @@ impl BlockWriter {
     }
 
     /// Finishes a partition by writing its profiles, series and sums. Call this before beginning the next partition.
-    pub fn end_partition(&mut self, open: OpenPartition) -> Result<(), WriteError> {
-        let OpenPartition { rows, types, first_rows, native_build_ids, .. } = open;
+    pub fn end_partition(&mut self, open: PartitionBeingWritten) -> Result<(), WriteError> {
+        let PartitionBeingWritten { rows, types, first_rows, native_build_ids, .. } = open;
         let meta = self.write_rows(rows, types)?;
         for table in self.tables.iter().map(TableWriter::table).collect::<Vec<_>>() {
             self.on_table(table, TableWriter::end_partition)?;
@@ -350,7 +350,7 @@ impl BlockWriter {
         let mut tables = PartitionRowRanges::default();
         let Some(rollups) = rows.service_rollups.take() else { return Ok(tables) };
         let profiles = rows.profiles();
-        if profiles.iter().map(|(_, own)| own.len() as u64).sum::<u64>() < PROFILES_MIN_FOR_SUMS {
+        if profiles.iter().map(|(_, own)| own.len() as u64).sum::<u64>() < PROFILES_MIN_FOR_PRECOMPUTED_SUMS {
             return Ok(tables);
         }
         if let Some((rollups, step_s)) = rollups.finish() {
@@ -384,7 +384,7 @@ impl BlockWriter {
     }
 
     /// Finishes all files. `identity` must have the id that was passed to [`new`](Self::new).
-    pub fn finish(self, identity: BlockIdentity) -> Result<FinishedBlock, WriteError> {
+    pub fn finish(self, identity: BlockIdAndOrigin) -> Result<FinishedBlock, WriteError> {
         self.finish_with_shard(identity, None)
     }
 
@@ -392,7 +392,7 @@ impl BlockWriter {
     /// has at least format version 2, so releases that do not support shards refuse to read it.
     pub fn finish_with_shard(
         self,
-        identity: BlockIdentity,
+        identity: BlockIdAndOrigin,
         shard: Option<ShardMetadata>,
     ) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();
@@ -411,8 +411,10 @@ impl BlockWriter {
         let meta = BlockMeta {
             // Use the lowest version that can describe the block, so that older releases can read as many blocks as possible.
             version: match shard {
-                _ if identity.log_ranges.iter().any(|range| !range.period.is_unbounded()) => BLOCK_VERSION_WITH_PERIODS,
-                Some(ShardMetadata { is_hourly: true, .. }) => BLOCK_VERSION_WITH_PERIODS,
+                _ if identity.log_ranges.iter().any(|range| !range.period.is_unbounded()) => {
+                    BLOCK_VERSION_WITH_TIME_PERIODS
+                }
+                Some(ShardMetadata { is_hourly: true, .. }) => BLOCK_VERSION_WITH_TIME_PERIODS,
                 Some(_) => BLOCK_VERSION_WITH_SHARDS,
                 None => FIRST_BLOCK_VERSION,
             },
@@ -423,7 +425,7 @@ impl BlockWriter {
             bytes: metas.iter().map(|file| file.bytes).sum(),
             level: identity.level,
             log_ranges: identity.log_ranges.into(),
-            shard: shard.map_or(Shard::WHOLE, |shard| shard.shard),
+            shard: shard.map_or(Shard::ALL_SERVICES, |shard| shard.shard),
             is_split: shard.is_some_and(|shard| shard.is_split),
             has_sums: self.with_long_rollups,
             is_hourly: shard.is_some_and(|shard| shard.is_hourly),
@@ -435,7 +437,7 @@ impl BlockWriter {
         };
         let json = meta.to_json_with_footers(&files);
         // `block.json` goes last, because its presence in the bucket marks the block as complete.
-        files.push((META_FILE.to_owned(), Bytes::from(json)));
+        files.push((BLOCK_META_FILE_NAME.to_owned(), Bytes::from(json)));
         Ok(FinishedBlock { meta, files })
     }
 }

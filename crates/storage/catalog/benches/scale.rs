@@ -82,7 +82,7 @@ async fn measure_shards(ingesters: u64) {
         let own = all.partitions.iter().filter(|part| shard.contains(Shard::for_service(&part.service_name)));
         BlockMeta { version: 2, shard, partitions: own.cloned().collect(), ..block(0, 0) }.abridge_for_catalog(0)
     };
-    let shards: Vec<BlockMeta> = Shard::WHOLE.split(6).map(of_shard).collect();
+    let shards: Vec<BlockMeta> = Shard::ALL_SERVICES.split(6).map(of_shard).collect();
     for day in 0..395 {
         let id = |number: u64| Ulid::from_parts(1_800_000_000_000 + day, number.into());
         let range = |at| LogRange::new(format!("ingester-{at}/{}", all.ulid), day * 345_600, (day + 1) * 345_600);

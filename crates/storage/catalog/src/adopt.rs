@@ -11,7 +11,7 @@ use crate::audit::{Audit, ChainHealth};
 use crate::chain::CommitIds;
 use crate::load::ListingPolicy;
 use crate::repair::RepairOutcome;
-use crate::{CatalogError, CatalogState, CatalogStore, Commit, CommitOutcome};
+use crate::{CatalogCommitOutcome, CatalogError, CatalogState, CatalogStore, Commit};
 
 /// The maximum number of times that one rebuild compares the catalog with the stored blocks. The comparison is repeated whenever it finds a
 /// new sign of lost commits.
@@ -20,7 +20,10 @@ const AUDITS_MAX: u32 = 8;
 impl CatalogStore {
     /// Finds complete blocks in the bucket that the catalog does not list, and adds those whose rows are in no listed block. It does not
     /// wait for their writers to commit them. Returns the added blocks and the new state.
-    pub fn rebuild<'a>(&'a self, tenant: &'a TenantId) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
+    pub fn rebuild_from_stored_blocks<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+    ) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
             let (mut adopted, _) = self.repair_if_damaged(tenant, None).await?;
             let mut suspicion = None;
@@ -29,7 +32,7 @@ impl CatalogStore {
                 match audit.proof_of_loss(&state) {
                     None => adopted.extend(self.commit_flushes(tenant, audit.adoptable).await?),
                     Some(proof) if suspicion.as_ref() == Some(&proof) => {
-                        adopted.extend(self.repair(tenant, proof).await?.0)
+                        adopted.extend(self.repair_after_lost_commits(tenant, proof).await?.0)
                     }
                     // The comparison with the stored blocks reads the catalog first, and the delete records and write-ahead logs later. A
                     // commit in between can therefore look like a lost commit. Compare again, and repair only if the same evidence is found
@@ -73,7 +76,7 @@ impl CatalogStore {
             // Blocks with the same ranges of write-ahead logs come from one flush, and must be added to the catalog together.
             let add: Vec<_> = blocks.extract_if(.., |meta| meta.log_ranges == ranges).collect();
             let ids: Vec<Ulid> = add.iter().map(|meta| meta.ulid).collect();
-            if let CommitOutcome::Committed(_) = self.commit(tenant, Commit::for_flush(add)).await? {
+            if let CatalogCommitOutcome::Committed(_) = self.commit(tenant, Commit::for_flush(add)).await? {
                 ids.iter().for_each(|block| self.report_adoption(tenant, *block));
                 adopted.extend(ids);
             }

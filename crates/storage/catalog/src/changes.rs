@@ -17,7 +17,7 @@ impl CatalogStore {
     /// Whether the catalog has a commit after `version`. This takes one small request, and does not need a cached
     /// state.
     pub async fn has_version_after(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
-        Ok(self.inner.bucket.head(&keys::commit(tenant, version.saturating_add(1))).await?.is_some())
+        Ok(self.inner.bucket.get_object_metadata(&keys::commit(tenant, version.saturating_add(1))).await?.is_some())
     }
 
     /// Whether `version` is still stored. If the newest known version is missing, the catalog was lost or replaced with
@@ -25,8 +25,8 @@ impl CatalogStore {
     pub async fn has_version(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         let bucket = &self.inner.bucket;
         // Also look for a checkpoint, because the version that a repair creates has a checkpoint but no commit.
-        Ok(bucket.head(&keys::commit(tenant, version)).await?.is_some()
-            || bucket.head(&keys::checkpoint(tenant, version)).await?.is_some())
+        Ok(bucket.get_object_metadata(&keys::commit(tenant, version)).await?.is_some()
+            || bucket.get_object_metadata(&keys::checkpoint(tenant, version)).await?.is_some())
     }
 
     /// Returns the earliest time at which the files of a block that was removed from the catalog may be deleted, in Unix milliseconds.

@@ -16,7 +16,7 @@ pub(crate) const FORMAT: u32 = 1;
 pub const CATALOG_FORMAT_WITH_SHARDS: u32 = BLOCK_VERSION_WITH_SHARDS;
 /// The format to which a catalog is upgraded when its retention period is set through the admin API. Releases without that API would ignore
 /// this retention period. This is the lowest format that they refuse to read.
-pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_PERIODS;
+pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_TIME_PERIODS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
 pub const CATALOG_FORMAT_MAX: u32 = BLOCK_VERSION_MAX;
@@ -47,7 +47,7 @@ pub struct Commit {
     /// The names of write-ahead logs that have been deleted completely. The catalog drops its record of how far each of them was flushed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
-    /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade_to_format_2`](crate::CatalogStore::upgrade_to_format_2).
+    /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade_catalog_to_format_2`](crate::CatalogStore::upgrade_catalog_to_format_2).
     #[serde(skip)]
     pub upgrades: bool,
 }

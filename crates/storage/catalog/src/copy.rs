@@ -11,7 +11,7 @@ use flamelake_runtime::boxed;
 use crate::audit::ChainHealth;
 use crate::chain::{Chain, ChainObject, CommitIds};
 use crate::ranges::RowSet;
-use crate::{BlockKeepReason, CatalogError, CatalogState, CatalogStore, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, ReasonToKeepUnlistedBlock, keys};
 
 /// An upper bound on the number of commits between two backups. If the version has increased by more, the catalog was
 /// repaired, because a repair skips many versions.
@@ -21,7 +21,7 @@ const ATTEMPTS_MAX: u32 = 16;
 
 /// Why a catalog does not look like a continuation of its copy in an earlier backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CatalogDiscontinuity {
+pub enum CatalogMismatchWithBackup {
     /// The catalog's version is lower than the version of the copy.
     #[error("the tenant's catalog is older than the catalog in the backup")]
     Older,
@@ -37,10 +37,10 @@ impl CatalogStore {
     /// Returns the catalog state that a server would use after repairing any damage. Also returns the blocks that the server would neither
     /// list nor delete, so that an operator can inspect them. Nothing is written to the bucket.
     #[boxed]
-    pub async fn read_repaired(
+    pub async fn read_state_with_in_memory_repair(
         &self,
         tenant: &TenantId,
-    ) -> Result<(CatalogState, BTreeMap<Ulid, BlockKeepReason>), CatalogError> {
+    ) -> Result<(CatalogState, BTreeMap<Ulid, ReasonToKeepUnlistedBlock>), CatalogError> {
         for _ in 0..ATTEMPTS_MAX {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
@@ -68,15 +68,15 @@ impl CatalogStore {
     /// Checks whether the catalog `state` has accidentally lost rows that its `backup_state` backup copy has. If that seems so, returns the
     /// reason. `log_has_tenant_rows` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
-    pub async fn find_discontinuity(
+    pub async fn find_mismatch_with_backup(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         backup_state: &CatalogState,
         log_has_tenant_rows: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<Option<CatalogDiscontinuity>, CatalogError> {
-        let found = state.discontinuity_from(backup_state, log_has_tenant_rows);
-        if found == Some(CatalogDiscontinuity::Unrelated)
+    ) -> Result<Option<CatalogMismatchWithBackup>, CatalogError> {
+        let found = state.mismatch_with_backup_state(backup_state, log_has_tenant_rows);
+        if found == Some(CatalogMismatchWithBackup::Unrelated)
             && self.may_have_dropped_logs(tenant, state, backup_state).await?
         {
             return Ok(None);
@@ -150,29 +150,30 @@ impl CatalogState {
         replacement.into_iter().for_each(|meta| self.insert(meta));
     }
 
-    /// Like [`CatalogStore::find_discontinuity`], but compares only the two states and reads no commits. It can therefore also
+    /// Like [`CatalogStore::find_mismatch_with_backup`], but compares only the two states and reads no commits. It can therefore also
     /// report a tenant whose old rows have all expired or been deleted.
-    pub fn discontinuity_from(
+    pub fn mismatch_with_backup_state(
         &self,
         backup_state: &Self,
         log_has_tenant_rows: &dyn Fn(&str) -> bool,
-    ) -> Option<CatalogDiscontinuity> {
+    ) -> Option<CatalogMismatchWithBackup> {
         let is_known = |log: &String| self.covered.contains_key(log) || log_has_tenant_rows(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
             let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));
-            rows.ranges().any(|range| !log_has_tenant_rows(&range.log) || range.to <= self.watermark(&range.log))
+            rows.ranges()
+                .any(|range| !log_has_tenant_rows(&range.log) || range.to <= self.last_flushed_segment(&range.log))
         };
         let mut replaced = backup_state.blocks.values().filter(|meta| !self.blocks.contains_key(&meta.ulid));
         let has_expired = self.blocks.is_empty() && self.version > backup_state.version;
         if backup_state.blocks.is_empty() {
             None
         } else if self.version < backup_state.version {
-            Some(CatalogDiscontinuity::Older)
+            Some(CatalogMismatchWithBackup::Older)
         } else if !has_expired && !backup_state.covered.keys().any(is_known) {
-            Some(CatalogDiscontinuity::Unrelated)
+            Some(CatalogMismatchWithBackup::Unrelated)
         } else {
             (self.version - backup_state.version > COMMITS_MAX && replaced.any(is_missing))
-                .then_some(CatalogDiscontinuity::LostRows)
+                .then_some(CatalogMismatchWithBackup::LostRows)
         }
     }
 }

@@ -16,20 +16,20 @@ use crate::ranges::is_non_final_block_of_flush;
 /// The format version of the objects that record a delete.
 pub const DELETE_FORMAT_VERSION: u32 = 1;
 /// Name of the object that holds the [`StoredDeleteRequest`].
-pub const REQUEST_FILE: &str = "request.json";
+pub const DELETE_REQUEST_FILE_NAME: &str = "request.json";
 /// Name of the object that holds the [`DeleteCutoff`], the positions in the write-ahead logs up to which a delete request applies.
-pub const FENCE_FILE: &str = "fence.json";
+pub const DELETE_CUTOFF_FILE_NAME: &str = "fence.json";
 /// Name of the object that is written once no block in the catalog contains rows that match the delete request.
-pub const REWRITTEN_FILE: &str = "rewritten.json";
+pub const DELETE_REWRITE_FINISHED_FILE_NAME: &str = "rewritten.json";
 /// Name of the receipt, the object that reports the completion of a delete request. It is written once the deleted rows are gone from all
 /// stored files, except for the files that the receipt lists.
-pub const RECEIPT_FILE: &str = "receipt.json";
+pub const DELETE_RECEIPT_FILE_NAME: &str = "receipt.json";
 /// Prefix of the objects `removed-<block>.json`. There is one for each block that contained matching rows.
-pub const REMOVED_FILE_PREFIX: &str = "removed-";
+pub const REMOVED_BLOCK_RECORD_PREFIX: &str = "removed-";
 /// Name of the object that holds the [`DeleteUndoRecord`].
-pub const UNDONE_FILE: &str = "undone.json";
+pub const DELETE_UNDO_RECORD_FILE_NAME: &str = "undone.json";
 /// Prefix of the objects `emptied-<block>.json`. There is one for each block that had no rows left after the delete.
-pub const EMPTIED_FILE_PREFIX: &str = "emptied-";
+pub const EMPTIED_BLOCK_RECORD_PREFIX: &str = "emptied-";
 
 /// Returns the folder that has one subfolder per delete of the tenant.
 pub fn deletes_folder(tenant: &TenantId) -> String {
@@ -104,7 +104,7 @@ impl DeleteCutoff {
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
     /// a block without log ranges.
-    pub fn includes_any_of(&self, ranges: &[LogRange]) -> bool {
+    pub fn has_any_rows_before_cutoff(&self, ranges: &[LogRange]) -> bool {
         // An older release may have written one block with rows from both before and after the start of the delete request. The request
         // then applies to that whole block, because all of the earlier rows must be deleted.
         let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
@@ -112,7 +112,7 @@ impl DeleteCutoff {
     }
 
     /// Whether a block with these ranges of write-ahead logs contains only rows that were pushed before the delete began.
-    pub fn includes_all_of(&self, ranges: &[LogRange]) -> bool {
+    pub fn has_only_rows_before_cutoff(&self, ranges: &[LogRange]) -> bool {
         ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
@@ -121,14 +121,18 @@ impl DeleteCutoff {
     /// This is false for a merged block with rows from both before and after the delete began. Such a merge happens only after the older
     /// blocks were rewritten, so any matching rows were pushed after the delete.
     pub fn applies_to(&self, meta: &BlockMeta) -> bool {
-        if meta.level == 0 { self.includes_any_of(&meta.log_ranges) } else { self.includes_all_of(&meta.log_ranges) }
+        if meta.level == 0 {
+            self.has_any_rows_before_cutoff(&meta.log_ranges)
+        } else {
+            self.has_only_rows_before_cutoff(&meta.log_ranges)
+        }
     }
 }
 
 /// A stored record which says that a delete request has matched every row of a block. It stays true even if the commit that removes the
 /// block from the catalog fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EmptiedBlock {
+pub struct BlockEmptiedByDelete {
     format: u32,
     /// The id of the block whose rows all matched the delete.
     pub block: Ulid,
@@ -141,7 +145,7 @@ pub struct EmptiedBlock {
     pub shard: Shard,
 }
 
-impl EmptiedBlock {
+impl BlockEmptiedByDelete {
     /// Creates the record for a block whose rewrite under the id `rewritten_block_id` left no rows.
     pub fn new(block: &BlockMeta, rewritten_block_id: Ulid) -> Self {
         // If one flush wrote several blocks, they all have the same log ranges. Do not record the ranges then, because the rows of the

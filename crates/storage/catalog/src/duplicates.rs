@@ -11,7 +11,7 @@ use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TenantId, TimestampNs};
 
-use crate::audit::{Audit, BlockKeepReason, GarbageReason};
+use crate::audit::{Audit, GarbageReason, ReasonToKeepUnlistedBlock};
 use crate::{CatalogError, CatalogStore};
 
 /// A set of profile ids.
@@ -34,8 +34,8 @@ impl CatalogStore {
             }
             let reason = match Box::pin(self.is_held(tenant, &meta, &live_blocks)).await {
                 Ok(true) => continue,
-                Ok(false) => BlockKeepReason::PartlyHeld,
-                Err(error) => BlockKeepReason::NotComparable(CatalogError::message_if_permanent(error)?),
+                Ok(false) => ReasonToKeepUnlistedBlock::PartlyHeld,
+                Err(error) => ReasonToKeepUnlistedBlock::NotComparable(CatalogError::message_if_permanent(error)?),
             };
             debug_assert_eq!(audit.garbage.get(&meta.ulid), Some(&GarbageReason::Duplicate));
             audit.garbage.remove(&meta.ulid);
@@ -76,9 +76,9 @@ async fn each_profile(
     part: u16,
     mut found: impl FnMut([u8; 16]) + Send,
 ) -> Result<(), ReadError> {
-    let series: Vec<u32> = (0..reader.series(part).await?.len() as u32).collect();
+    let series: Vec<u32> = (0..reader.read_partition_series(part).await?.len() as u32).collect();
     let mut sink = |_: u32, rows: &[ProfileRow]| rows.iter().for_each(|row| found(row.id.0));
-    reader.profiles(part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut sink).await?;
+    reader.read_profile_rows(part, &series, TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut sink).await?;
     reader.evict_partition(part);
     Ok(())
 }

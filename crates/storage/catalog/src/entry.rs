@@ -34,9 +34,9 @@ pub(crate) fn to_catalog_entry(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
 /// The service names to which a label selector is restricted. Each name comes with its shard, which is derived from the hash of the name.
 /// The list is `None` if the selector does not name its services literally.
 #[derive(Debug)]
-pub struct SelectorServices<'a>(Option<Vec<(&'a str, Shard)>>);
+pub struct ServiceNamesInSelector<'a>(Option<Vec<(&'a str, Shard)>>);
 
-impl<'a> SelectorServices<'a> {
+impl<'a> ServiceNamesInSelector<'a> {
     /// Extracts the service names from a matcher such as `service_name="a"` or `service_name=~"a|b"`.
     pub fn from_selector(selector: &'a Selector) -> Self {
         let is_literal = |c: char| c.is_alphanumeric() || "|_-/:".contains(c);

@@ -14,8 +14,8 @@ use flamelake_object_storage::StorageError;
 use futures::future::{join_all, try_join_all};
 
 use crate::delete_objects::{
-    self, DeleteCutoff, EMPTIED_FILE_PREFIX, EmptiedBlock, FENCE_FILE, REMOVED_FILE_PREFIX, REQUEST_FILE,
-    REWRITTEN_FILE, StoredDeleteRequest, verify_and_decode,
+    self, BlockEmptiedByDelete, DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
+    DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, verify_and_decode,
 };
 use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
@@ -63,7 +63,7 @@ impl StoredDeletes {
     /// flushed. An emptied block leaves no block behind, so comparing the catalog with the stored blocks would miss this loss.
     pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
         let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
-        let uncovered = self.emptied.ranges().find(|range| match state.watermark(&range.log) {
+        let uncovered = self.emptied.ranges().find(|range| match state.last_flushed_segment(&range.log) {
             // The catalog has no record of how far this log was flushed. That alone proves nothing, because a healthy catalog forgets
             // deleted logs. It proves a loss only if a delete request has recorded a later catalog version than the current one.
             0 => is_behind,
@@ -84,12 +84,12 @@ impl CatalogStore {
         let mut fenced = Vec::new();
         let mut emptied = Vec::new();
         for &(id, name) in &objects {
-            let is_final = objects.contains(&(id, REWRITTEN_FILE));
-            if name == FENCE_FILE {
+            let is_final = objects.contains(&(id, DELETE_REWRITE_FINISHED_FILE_NAME));
+            if name == DELETE_CUTOFF_FILE_NAME {
                 fenced.push((id, is_final));
-            } else if name.starts_with(EMPTIED_FILE_PREFIX) {
+            } else if name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX) {
                 emptied.push(format!("{folder}{id}/{name}"));
-            } else if is_final && let Some(block) = name.strip_prefix(REMOVED_FILE_PREFIX) {
+            } else if is_final && let Some(block) = name.strip_prefix(REMOVED_BLOCK_RECORD_PREFIX) {
                 erasures.deleted.extend(block.trim_end_matches(".json").parse().map(|block: Ulid| (block, id)));
             }
         }
@@ -98,7 +98,7 @@ impl CatalogStore {
             erasures.deletes.extend(read.into_iter().flatten());
         }
         for some in emptied.chunks(CONCURRENT_READS) {
-            let read = try_join_all(some.iter().map(|key| self.read_object(key, EmptiedBlock::parse))).await?;
+            let read = try_join_all(some.iter().map(|key| self.read_object(key, BlockEmptiedByDelete::parse))).await?;
             erasures.is_emptied_incomplete |= read.iter().any(Option::is_none);
             for block in read.iter().flatten() {
                 erasures.emptied.add(RowSet::new(block.shard, &block.log_ranges));
@@ -114,8 +114,8 @@ impl CatalogStore {
     async fn read_delete(&self, folder: &str, id: Ulid, is_final: bool) -> Result<Option<FencedDelete>, CatalogError> {
         let parse =
             |bytes: &[u8]| verify_and_decode::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message);
-        let predicate = self.read_object(&format!("{folder}{id}/{REQUEST_FILE}"), parse).await?;
-        let fence = self.read_object(&format!("{folder}{id}/{FENCE_FILE}"), verify_and_decode).await?;
+        let predicate = self.read_object(&format!("{folder}{id}/{DELETE_REQUEST_FILE_NAME}"), parse).await?;
+        let fence = self.read_object(&format!("{folder}{id}/{DELETE_CUTOFF_FILE_NAME}"), verify_and_decode).await?;
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 
@@ -176,7 +176,7 @@ impl CatalogStore {
             return Ok(deletes);
         }
         let predicates: Vec<_> = deletes.iter().map(|delete| &delete.predicate).collect();
-        let found = self.find_matches(tenant, meta.ulid, &predicates).await?;
+        let found = self.check_which_predicates_match_block(tenant, meta.ulid, &predicates).await?;
         Ok(deletes.into_iter().zip(found).filter_map(|(delete, found)| found.then_some(delete)).collect())
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, FileMeta, META_FILE, Ulid};
+use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, Ulid};
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
 use flamelake_runtime::boxed;
@@ -79,7 +79,7 @@ impl Inventory {
             let tables = files.iter().filter(|(name, _)| name.ends_with(".parquet"));
             let has_all_bytes = !meta.files.is_empty() || tables.map(|(_, bytes)| bytes).sum::<u64>() >= meta.bytes;
             let has_file = |file: &FileMeta| files.get(&file.name) == Some(&file.bytes);
-            files.contains_key(META_FILE) && has_all_bytes && meta.files.iter().all(has_file)
+            files.contains_key(BLOCK_META_FILE_NAME) && has_all_bytes && meta.files.iter().all(has_file)
         };
         self.fresh.contains(&meta.ulid) || self.files.get(&meta.ulid).is_some_and(is_listed)
     }
@@ -129,7 +129,12 @@ impl CatalogStore {
     }
 
     pub(crate) async fn read_meta(&self, tenant: &TenantId, block: Ulid) -> Result<StoredMeta, CatalogError> {
-        let bytes = match self.inner.bucket.get(&format!("{}{block}/{META_FILE}", keys::blocks_folder(tenant))).await {
+        let bytes = match self
+            .inner
+            .bucket
+            .get(&format!("{}{block}/{BLOCK_META_FILE_NAME}", keys::blocks_folder(tenant)))
+            .await
+        {
             Ok(bytes) => bytes,
             Err(StorageError::NotFound { .. }) => return Ok(StoredMeta::Absent),
             Err(error) => return Err(error.into()),

@@ -2,7 +2,7 @@
 //! P4).
 
 use flamelake_model::TenantId;
-use flamelake_object_storage::ObjectEntry;
+use flamelake_object_storage::StoredObjectMetadata;
 
 /// The folder of all tenants.
 pub(crate) const TENANTS: &str = "tenants/";
@@ -43,12 +43,12 @@ pub(crate) fn grace(tenant: &TenantId, name: &str) -> String {
 /// A listing of the catalog's objects. Commits and checkpoints are each sorted by version.
 #[derive(Debug, Default)]
 pub(crate) struct CatalogListing {
-    pub(crate) commits: Vec<(u64, ObjectEntry)>,
-    pub(crate) checkpoints: Vec<(u64, ObjectEntry)>,
+    pub(crate) commits: Vec<(u64, StoredObjectMetadata)>,
+    pub(crate) checkpoints: Vec<(u64, StoredObjectMetadata)>,
 }
 
 impl CatalogListing {
-    pub(crate) fn from_entries(tenant: &TenantId, entries: Vec<ObjectEntry>) -> Self {
+    pub(crate) fn from_entries(tenant: &TenantId, entries: Vec<StoredObjectMetadata>) -> Self {
         let folder = catalog_folder(tenant);
         let mut listed = Self::default();
         for entry in entries {

@@ -56,21 +56,21 @@ mod metrics;
 #[cfg(test)]
 mod fuzz;
 
-pub use audit::BlockKeepReason;
+pub use audit::ReasonToKeepUnlistedBlock;
 pub use commit::{CATALOG_FORMAT_MAX, CATALOG_FORMAT_WITH_SHARDS, Commit, RemovalReason, StoredCommit};
 pub use config::CatalogConfig;
-pub use copy::CatalogDiscontinuity;
-pub use entry::SelectorServices;
+pub use copy::CatalogMismatchWithBackup;
+pub use entry::ServiceNamesInSelector;
 pub use error::CatalogError;
 pub use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
 pub use flamelake_block::shard::Shard;
 pub use grace::{GracePeriodCondition, GracePeriodProgress};
-pub use marks::OpenLogMark;
-pub use partition_list_cache::{ListedPartition, ListedService, PartitionList};
+pub use marks::UnflushedLogMarker;
+pub use partition_list_cache::{PartitionList, PartitionPlanningMeta, ServiceWithProfileTypes};
 pub use predicate::DeletePredicate;
 pub use ranges::is_non_final_block_of_flush;
 pub use repair::CatalogVerification;
 pub use state::{CatalogState, InvalidCommit};
 pub use store::CatalogStore;
-pub use sweep::SweepReport;
-pub use write::CommitOutcome;
+pub use sweep::GarbageCollectionReport;
+pub use write::CatalogCommitOutcome;

@@ -43,27 +43,32 @@ impl CatalogStore {
     /// Like [`load`](Self::load), but always lists the catalog's objects too. The listing shows whether earlier commits have disappeared
     /// from the bucket.
     #[boxed]
-    pub async fn load_with_listing(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_and_list_catalog_objects(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
     /// Like [`load`](Self::load), but updates a cached state without the periodic listing, and so does not detect a
     /// lost catalog. Use it for polling, where listings would cause most of the cost.
     #[boxed]
-    pub async fn load_without_listing(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_without_periodic_object_listing(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
-    /// Like [`load_without_listing`](Self::load_without_listing), but notices a lost catalog with a second small request instead of a listing.
+    /// Like [`load_without_periodic_object_listing`](Self::load_without_periodic_object_listing), but notices a lost catalog with a second small request instead of a listing.
     #[boxed]
-    pub async fn load_checking_existence(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.load_without_listing(tenant).await?;
+    pub async fn load_and_check_version_is_stored(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+        let state = self.load_without_periodic_object_listing(tenant).await?;
         let is_stored = match self.read_chain_object(tenant, state.version).await? {
             ChainObject::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
-            ChainObject::Absent => self.inner.bucket.head(&keys::checkpoint(tenant, state.version)).await?.is_some(),
+            ChainObject::Absent => {
+                self.inner.bucket.get_object_metadata(&keys::checkpoint(tenant, state.version)).await?.is_some()
+            }
             ChainObject::Seal(_) | ChainObject::Unreadable(_) => false,
         };
-        if is_stored { Ok(state) } else { self.load_with_listing(tenant).await }
+        if is_stored { Ok(state) } else { self.load_and_list_catalog_objects(tenant).await }
     }
 
     /// Loads the newest state, updates the cache, and adds the ids of the commits that it reads to `commit_ids`. The

@@ -20,13 +20,13 @@ const OVERHEAD_BYTES: usize = 128;
 const FULL_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The partitions of a block. A partition is the part of a block that holds the data of one service.
-pub type PartitionList = Arc<[ListedPartition]>;
+pub type PartitionList = Arc<[PartitionPlanningMeta]>;
 
 /// The metadata of one partition that is needed to plan a query.
 #[derive(Clone, Debug)]
-pub struct ListedPartition {
+pub struct PartitionPlanningMeta {
     /// The partition's service. Cached lists share one allocation for equal services.
-    pub service: Arc<ListedService>,
+    pub service: Arc<ServiceWithProfileTypes>,
     /// Time of the earliest profile, in nanoseconds.
     pub min_time_ns: i64,
     /// Time of the latest profile, in nanoseconds.
@@ -39,7 +39,7 @@ pub struct ListedPartition {
 
 /// The name of a service, and the profile types for which one block partition has data of that service.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct ListedService {
+pub struct ServiceWithProfileTypes {
     /// Value of the label `service_name`.
     pub name: String,
     /// Distinct profile type ids, sorted.
@@ -49,7 +49,7 @@ pub struct ListedService {
 #[derive(Debug)]
 pub(crate) struct PartitionListCache {
     partition_lists: HashMap<(TenantId, Ulid), PartitionList>,
-    services: HashSet<Arc<ListedService>>,
+    services: HashSet<Arc<ServiceWithProfileTypes>>,
     bytes: usize,
     bytes_max: usize,
     emptied_at: Duration,
@@ -91,8 +91,8 @@ impl PartitionListCache {
             let PartitionMeta {
                 service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
             } = part;
-            let service = self.share(ListedService { name, profile_types }, has_room);
-            ListedPartition { service, min_time_ns, max_time_ns, profiles, samples }
+            let service = self.share(ServiceWithProfileTypes { name, profile_types }, has_room);
+            PartitionPlanningMeta { service, min_time_ns, max_time_ns, profiles, samples }
         };
         let partition_list: PartitionList = parts.into_iter().map(entry).collect();
         if has_room && self.partition_lists.insert((tenant.clone(), block), Arc::clone(&partition_list)).is_none() {
@@ -101,7 +101,7 @@ impl PartitionListCache {
         partition_list
     }
 
-    fn share(&mut self, service: ListedService, has_room: bool) -> Arc<ListedService> {
+    fn share(&mut self, service: ServiceWithProfileTypes, has_room: bool) -> Arc<ServiceWithProfileTypes> {
         if let Some(known) = self.services.get(&service) {
             return Arc::clone(known);
         }

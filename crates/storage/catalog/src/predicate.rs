@@ -1,7 +1,7 @@
 //! Decides which rows a delete request matches, and finds them in a block.
 
 use flamelake_block::meta::{BlockMeta, LABELS_KEPT_IN_HOURLY_SUMS, Ulid};
-use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
+use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
     HOUR_MS, Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, empty_profile, hourly,
@@ -9,7 +9,7 @@ use flamelake_model::{
 };
 use futures::future::BoxFuture;
 
-use crate::{CatalogStore, SelectorServices};
+use crate::{CatalogStore, ServiceNamesInSelector};
 
 /// Decides whether a row is to be deleted.
 #[derive(Clone, Debug)]
@@ -42,9 +42,9 @@ impl DeletePredicate {
     ///
     /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
     /// match.
-    pub fn deleted_range(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
+    pub fn time_range_to_delete(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
         let range = self.possibly_dropped_selector_labels(block, labels)?.is_empty().then_some(self.range)?;
-        if hourly::is_hourly_sum(labels) { self.whole_hours() } else { Some(range) }
+        if hourly::is_series_of_hourly_sums(labels) { self.whole_hours() } else { Some(range) }
     }
 
     fn whole_hours(&self) -> Option<TimeRange> {
@@ -62,11 +62,11 @@ impl DeletePredicate {
     pub fn possibly_dropped_selector_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
         // A profile without samples is stored under the labels of its process, plus a marker label. Remove the marker, so that the delete
         // matches such profiles too.
-        let labels = empty_profile::to_regular_series_labels(labels);
+        let labels = empty_profile::restore_profile_type_label(labels);
         let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
             match labels.get(matcher.name()) {
-                None if block.may_lack_label_of_matcher(matcher) => lost.push(matcher.name()),
+                None if block.may_have_dropped_label_tested_by(matcher) => lost.push(matcher.name()),
                 value if matcher.matches_value(value.unwrap_or_default()) => {}
                 _ => return None,
             }
@@ -90,18 +90,18 @@ impl DeletePredicate {
     pub fn may_match(&self, meta: &BlockMeta) -> bool {
         if meta.summary.is_some() {
             return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
-                && SelectorServices::from_selector(&self.selector).may_be_in_block(meta);
+                && ServiceNamesInSelector::from_selector(&self.selector).may_be_in_block(meta);
         }
         meta.partitions.iter().any(|part| {
             self.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
-                && self.selector.may_match_label(label_name::SERVICE_NAME, &part.service_name)
+                && self.selector.may_match_series_with_label(label_name::SERVICE_NAME, &part.service_name)
         })
     }
 }
 
 impl CatalogStore {
     /// Returns, for each predicate, whether it matches any row of the block. Reads series and profiles, but no samples.
-    pub fn find_matches<'a>(
+    pub fn check_which_predicates_match_block<'a>(
         &'a self,
         tenant: &'a TenantId,
         block: Ulid,
@@ -110,25 +110,25 @@ impl CatalogStore {
         Box::pin(async move {
             let mut reader = BlockReader::open(self.inner.bucket.clone(), tenant, block).await?;
             let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
-            let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
+            let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
             let mut found = vec![false; predicates.len()];
-            for run in reader.split_for_read_ahead(&parts, needs)? {
+            for run in reader.group_partitions_for_read_ahead(&parts, needs)? {
                 let _ahead = reader.read_ahead(run, needs).await?;
                 for &part in run {
-                    let entries = reader.series(part).await?;
+                    let entries = reader.read_partition_series(part).await?;
                     for (predicate, found) in predicates.iter().zip(&mut found) {
                         let mut series: Vec<u32> = (0..entries.len() as u32).collect();
                         // All matching series of a block have the same time range to delete, so one variable is enough.
                         let mut range = predicate.range;
                         series.retain(|at| {
                             predicate
-                                .deleted_range(reader.meta(), &entries[*at as usize].labels)
+                                .time_range_to_delete(reader.meta(), &entries[*at as usize].labels)
                                 .inspect(|own| range = *own)
                                 .is_some()
                         });
                         let from = range.start_ns();
                         let to = range.end_ns();
-                        reader.profiles(part, &series, from, to, &mut |_, _| *found = true).await?;
+                        reader.read_profile_rows(part, &series, from, to, &mut |_, _| *found = true).await?;
                     }
                     if !found.contains(&false) {
                         return Ok(found);

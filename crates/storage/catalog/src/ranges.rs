@@ -61,7 +61,7 @@ impl RowSet {
                 continue;
             }
             let common = if hole.contains(shard) { shard } else { hole };
-            rest.extend(shard.without(common).map(|beside| (beside, ranges.clone())));
+            rest.extend(shard.subtract_shard(common).map(|beside| (beside, ranges.clone())));
             rest.extend(Some((common, subtract(&ranges, holes))).filter(|(_, ranges)| !ranges.is_empty()));
         }
         Self(rest)
@@ -102,7 +102,7 @@ pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = 
     let mut rest = ranges.to_vec();
     for hole in holes {
         if rest.iter().any(|range| range.overlaps(hole)) {
-            rest = rest.into_iter().flat_map(|range| range.without(hole)).collect();
+            rest = rest.into_iter().flat_map(|range| range.subtract_range(hole)).collect();
         }
     }
     rest

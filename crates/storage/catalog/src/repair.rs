@@ -17,7 +17,7 @@ use flamelake_runtime::boxed;
 use futures::future::BoxFuture;
 use tracing::{error, warn};
 
-use crate::audit::{Audit, BlockKeepReason, ChainHealth};
+use crate::audit::{Audit, ChainHealth, ReasonToKeepUnlistedBlock};
 use crate::cache::ConfirmedState;
 use crate::chain::{Chain, CommitIds, Damage};
 use crate::commit::Seal;
@@ -60,7 +60,7 @@ pub struct CatalogVerification {
     /// Blocks that the catalog lists for queries, but that have missing files.
     pub incomplete: Vec<Ulid>,
     /// Blocks that queries do not read, but that are not safe to delete either. Each comes with the reason.
-    pub kept: BTreeMap<Ulid, BlockKeepReason>,
+    pub kept: BTreeMap<Ulid, ReasonToKeepUnlistedBlock>,
 }
 
 impl CatalogStore {
@@ -107,7 +107,11 @@ impl CatalogStore {
     /// Repairs a catalog that has lost commits. `evidence_of_loss` describes how the caller detected the loss. Returns the
     /// blocks that became live, and the new state.
     #[boxed]
-    pub async fn repair(&self, tenant: &TenantId, evidence_of_loss: String) -> Result<RepairOutcome, CatalogError> {
+    pub async fn repair_after_lost_commits(
+        &self,
+        tenant: &TenantId,
+        evidence_of_loss: String,
+    ) -> Result<RepairOutcome, CatalogError> {
         self.repair_if_damaged(tenant, Some(evidence_of_loss)).await
     }
 
@@ -275,10 +279,11 @@ impl CatalogStore {
         } else {
             // Check the segments of the write-ahead logs that this repair has newly recorded as flushed. No ingester will replay their
             // rows. So these rows are lost, unless a block holds them or a delete request has removed them.
-            let skipped = before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.watermark(&log)));
+            let skipped =
+                before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.last_flushed_segment(&log)));
             let whole: Vec<LogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
-            let mut lost = RowSet::new(Shard::WHOLE, &whole);
+            let mut lost = RowSet::new(Shard::ALL_SERVICES, &whole);
             lost.add(audit.left_out.clone());
             let lost = lost.without_blocks(state.blocks.values().map(Arc::as_ref)).without(&audit.erased);
             // Remove duplicates. Lost rows are tracked per shard (a hash range of services), and several shards can lack the same range of

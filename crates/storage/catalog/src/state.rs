@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, RemovalReason, StoredCommit, check_format};
 use crate::entry::to_catalog_entry;
-use crate::marks::OpenLogMark;
+use crate::marks::UnflushedLogMarker;
 use crate::ranges::subtract;
 
 /// How many of the newest blocks are compared with a newly added block, to find an equal list of log ranges. Blocks with equal lists share
@@ -32,7 +32,7 @@ pub struct CatalogState {
     /// are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
     /// Records which write-ahead logs may hold rows of the tenant that are not in blocks yet.
-    pub marks: BTreeSet<OpenLogMark>,
+    pub marks: BTreeSet<UnflushedLogMarker>,
     /// No block with this id or a lower one can be added. This keeps a delayed commit from adding a block whose files were already deleted
     /// as garbage.
     pub floor: Ulid,
@@ -136,18 +136,19 @@ impl CatalogState {
     }
 
     /// Returns the number of the last segment of a write-ahead log whose rows are in blocks (the watermark), or 0 for an unknown log.
-    pub fn watermark(&self, log_name: &str) -> u64 {
+    pub fn last_flushed_segment(&self, log_name: &str) -> u64 {
         self.covered.get(log_name).copied().unwrap_or(0)
     }
 
     /// Returns the value that the catalog currently has for a key of [`Commit::covered`]. For the name of a write-ahead log, that is the
-    /// log's last flushed segment. For the key of an [`OpenLogMark`], it is 1 if the catalog contains that marker, and 0 otherwise.
+    /// log's last flushed segment. For the key of an [`UnflushedLogMarker`], it is 1 if the catalog contains that marker, and 0 otherwise.
     pub(crate) fn position(&self, key: &str) -> u64 {
-        OpenLogMark::from_key(key).map_or_else(|| self.watermark(key), |mark| u64::from(self.marks.contains(&mark)))
+        UnflushedLogMarker::from_key(key)
+            .map_or_else(|| self.last_flushed_segment(key), |mark| u64::from(self.marks.contains(&mark)))
     }
 
     fn set_position(&mut self, key: &str, to: u64) {
-        match OpenLogMark::from_key(key) {
+        match UnflushedLogMarker::from_key(key) {
             Some(mark) => drop(self.marks.insert(mark)),
             None => drop(self.covered.insert(key.to_owned(), to)),
         }
@@ -181,7 +182,7 @@ impl CatalogState {
     /// Whether an ingester's flush wrote the block, and a commit that adds it would be valid now. Among other things, the block must
     /// continue each write-ahead log exactly where the catalog's blocks end.
     pub fn can_commit_flushed_block(&self, meta: &BlockMeta) -> bool {
-        let continues = |range: &LogRange| range.from == self.watermark(&range.log);
+        let continues = |range: &LogRange| range.from == self.last_flushed_segment(&range.log);
         meta.sources.is_empty()
             && meta.ulid > self.floor
             && !self.lists_block(meta.ulid)
@@ -269,7 +270,7 @@ impl CatalogState {
             self.reasons.remove(block);
         }
         for log in &commit.drop_logs {
-            match OpenLogMark::from_key(log) {
+            match UnflushedLogMarker::from_key(log) {
                 Some(mark) => drop(self.marks.remove(&mark)),
                 None => drop(self.covered.remove(log)),
             }

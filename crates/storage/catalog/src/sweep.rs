@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, META_FILE, Ulid};
+use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta, Ulid};
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_runtime::boxed;
 use tracing::{info, warn};
@@ -15,7 +15,8 @@ use crate::commit::Commit;
 use crate::inventory::Inventory;
 use crate::keys::{self, CatalogListing};
 use crate::{
-    CatalogError, CatalogState, CatalogStore, CommitOutcome, GracePeriodCondition, GracePeriodProgress, RemovalReason,
+    CatalogCommitOutcome, CatalogError, CatalogState, CatalogStore, GracePeriodCondition, GracePeriodProgress,
+    RemovalReason,
 };
 
 /// Number of checkpoints that are kept regardless of their age.
@@ -25,7 +26,7 @@ const BLOCKS_PER_BATCH: usize = 100;
 
 /// The result of one garbage collection of a tenant's blocks and catalog objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SweepReport {
+pub struct GarbageCollectionReport {
     /// Number of deleted blocks that the catalog did not list.
     pub orphans: usize,
     /// Number of blocks whose files were deleted, because a commit removed them from the catalog long enough ago.
@@ -43,7 +44,7 @@ impl CatalogStore {
     /// Deletes the block files and the old catalog objects that a tenant no longer needs. It is safe to run at any time, and in several
     /// processes at once.
     #[boxed]
-    pub async fn sweep_garbage(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
+    pub async fn sweep_garbage(&self, tenant: &TenantId) -> Result<GarbageCollectionReport, CatalogError> {
         let mut report = Box::pin(self.sweep_blocks(tenant)).await?;
         report.commits = self.sweep_commits(tenant).await?;
         for (kind, count) in [("orphan", report.orphans), ("removed", report.removed), ("commit", report.commits)] {
@@ -123,7 +124,7 @@ impl CatalogStore {
         input_blocks: &[Ulid],
         output_blocks: Vec<Arc<BlockMeta>>,
         reason: RemovalReason,
-    ) -> Result<CommitOutcome, CatalogError> {
+    ) -> Result<CatalogCommitOutcome, CatalogError> {
         let commit = Commit {
             add: output_blocks.clone(),
             remove: input_blocks.to_vec(),
@@ -133,7 +134,7 @@ impl CatalogStore {
         let outcome = self.commit(tenant, commit).await?;
         // If the commit was rejected, delete the output blocks, but only if the catalog still lists all input blocks. A missing input can
         // mean that an earlier attempt succeeded and the catalog later lost that commit. The outputs may then be the only copy of the rows.
-        if let CommitOutcome::Invalid { state, .. } = &outcome
+        if let CatalogCommitOutcome::Invalid { state, .. } = &outcome
             && input_blocks.iter().all(|block| state.lists_block(*block))
             && !output_blocks.iter().any(|meta| state.lists_block(meta.ulid))
         {
@@ -144,14 +145,14 @@ impl CatalogStore {
         Ok(outcome)
     }
 
-    async fn sweep_blocks(&self, tenant: &TenantId) -> Result<SweepReport, CatalogError> {
+    async fn sweep_blocks(&self, tenant: &TenantId) -> Result<GarbageCollectionReport, CatalogError> {
         let (mut state, mut audit) = self.audit_newest(tenant).await?;
         let waits = self.observe_unlisted(tenant, &state, &audit).await?;
         let seen_for = |block: Ulid| waits.get(&block).copied().unwrap_or_default().elapsed();
         let is_overdue = audit.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
         // Repair the catalog before any block is deleted. If the catalog has lost commits, blocks that are still needed look like garbage.
         if audit.proof_of_loss(&state).is_some() || is_overdue {
-            self.rebuild(tenant).await?;
+            self.rebuild_from_stored_blocks(tenant).await?;
             (state, audit) = self.audit_newest(tenant).await?;
         }
         let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
@@ -169,16 +170,16 @@ impl CatalogStore {
         let forget = self.removed_long_ago(&state, &audit, &waits);
         let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.removal_reason(*block)))).collect();
         self.destroy(tenant, &audit.inventory, &removed).await?;
-        let mut report = SweepReport {
+        let mut report = GarbageCollectionReport {
             removed: forget.len(),
             kept: audit.kept.len(),
             to_rewrite: audit.to_rewrite,
-            ..SweepReport::default()
+            ..GarbageCollectionReport::default()
         };
         // A catalog rejects blocks whose id is at or below a limit, called its floor. Before deleting uncommitted blocks, raise that limit
         // to the newest of their ids. A delayed commit then cannot add a block whose files are deleted.
         let floor = orphans.keys().last().map(|last| state.floor.max(*last));
-        if let CommitOutcome::Committed(newest) =
+        if let CatalogCommitOutcome::Committed(newest) =
             self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
         {
             let unlisted = orphans.iter().filter(|(block, _)| !newest.lists_block(**block));
@@ -234,8 +235,8 @@ impl CatalogStore {
             let mut metas = Vec::new();
             let mut files = Vec::new();
             for (block, _) in batch {
-                metas.push(format!("{folder}{block}/{META_FILE}"));
-                let others = inventory.files(*block).filter(|name| *name != META_FILE);
+                metas.push(format!("{folder}{block}/{BLOCK_META_FILE_NAME}"));
+                let others = inventory.files(*block).filter(|name| *name != BLOCK_META_FILE_NAME);
                 files.extend(others.map(|name| format!("{folder}{block}/{name}")));
             }
             let deleted = match bucket.delete_all(&metas).await {

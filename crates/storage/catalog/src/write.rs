@@ -25,7 +25,7 @@ const UNCLEAR_MAX: u32 = 5;
 
 /// The outcome of a catalog commit. Every variant contains the newest state of the catalog.
 #[derive(Clone, Debug)]
-pub enum CommitOutcome {
+pub enum CatalogCommitOutcome {
     /// The commit was stored, and is now part of the catalog.
     Committed(Arc<CatalogState>),
     /// The same change had already been committed, by this writer or another. If the caller's block is not among the blocks that queries
@@ -48,7 +48,7 @@ pub enum CommitOutcome {
     },
 }
 
-impl CommitOutcome {
+impl CatalogCommitOutcome {
     /// Returns the newest state of the catalog.
     pub fn state(&self) -> &Arc<CatalogState> {
         match self {
@@ -74,7 +74,7 @@ impl CatalogStore {
         &'a self,
         tenant: &'a TenantId,
         commit: Commit,
-    ) -> BoxFuture<'a, Result<CommitOutcome, CatalogError>> {
+    ) -> BoxFuture<'a, Result<CatalogCommitOutcome, CatalogError>> {
         // The future is boxed, so that its code is not compiled again into each caller.
         Box::pin(async move {
             let outcome = self.commit_until_resolved(tenant, commit).await?;
@@ -84,15 +84,15 @@ impl CatalogStore {
     }
 
     /// Permanently upgrades a tenant's catalog to format 2, which supports splitting the tenant's blocks by service. Call this only while
-    /// [`max_allowed_format`](Self::max_allowed_format) is at least 2.
+    /// [`max_allowed_catalog_format`](Self::max_allowed_catalog_format) is at least 2.
     #[boxed]
-    pub async fn upgrade_to_format_2(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn upgrade_catalog_to_format_2(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
         Ok(Arc::clone(outcome.state()))
     }
 
-    /// Whether `catalog.format-max` allows the format that [`upgrade_format_for_retention`](Self::upgrade_format_for_retention) needs.
-    pub fn can_upgrade_format_for_retention(&self) -> bool {
+    /// Whether `catalog.format-max` allows the format that [`upgrade_catalog_to_protect_retention`](Self::upgrade_catalog_to_protect_retention) needs.
+    pub fn can_upgrade_catalog_to_protect_retention(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
 
@@ -101,9 +101,9 @@ impl CatalogStore {
     ///
     /// Every commit does this too, so only tenants without new commits need the call.
     #[boxed]
-    pub async fn upgrade_format_for_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn upgrade_catalog_to_protect_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
-            self.upgrade_to_format_2(tenant).await?;
+            self.upgrade_catalog_to_format_2(tenant).await?;
         }
         Ok(())
     }
@@ -129,7 +129,11 @@ impl CatalogStore {
             .fold(wanted.max(state.format).max(self.format_for_retention(tenant)), u32::max)
     }
 
-    async fn commit_until_resolved(&self, tenant: &TenantId, commit: Commit) -> Result<CommitOutcome, CatalogError> {
+    async fn commit_until_resolved(
+        &self,
+        tenant: &TenantId,
+        commit: Commit,
+    ) -> Result<CatalogCommitOutcome, CatalogError> {
         let mut stored =
             StoredCommit { format: FORMAT, version: 0, id: self.new_id(), after: None, at_ms: self.now_ms(), commit };
         let mut unclear = 0;
@@ -140,7 +144,7 @@ impl CatalogStore {
             let confirmed = self.load_confirmed(tenant, &mut commit_ids, ListingPolicy::IfDue).await?;
             // An earlier put may have succeeded although its response was lost.
             if has_put && commit_ids.contains(&stored.id) {
-                return Ok(CommitOutcome::Committed(confirmed.state));
+                return Ok(CatalogCommitOutcome::Committed(confirmed.state));
             }
             let format = self.format_of(tenant, &confirmed.state, &stored.commit);
             let is_upgrade_due = stored.commit.upgrades && format > confirmed.state.format;
@@ -161,7 +165,7 @@ impl CatalogStore {
             }
             has_put = true;
             match self.put_next(tenant, &confirmed, &stored).await {
-                Ok(Some(state)) => return Ok(CommitOutcome::Committed(state)),
+                Ok(Some(state)) => return Ok(CatalogCommitOutcome::Committed(state)),
                 Ok(None) => unclear = 0,
                 Err(error) => {
                     unclear += 1;
@@ -211,8 +215,8 @@ impl CatalogStore {
 
 /// Determines the outcome of `commit` from the catalog's current `state`, without writing anything. Returns `None` if the commit is valid
 /// and should be attempted.
-fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CommitOutcome> {
-    let done = || Some(CommitOutcome::AlreadyDone(Arc::clone(state)));
+fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CatalogCommitOutcome> {
+    let done = || Some(CatalogCommitOutcome::AlreadyDone(Arc::clone(state)));
     if commit.is_empty() || (commit.upgrades && state.is_format_2_or_later()) || is_done_by_blocks(state, commit) {
         return done();
     }
@@ -229,11 +233,11 @@ fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<Comm
         return done();
     }
     if coverages.iter().any(|coverage| *coverage != Coverage::Open) {
-        let watermarks = commit.covered.keys().map(|log| (log.clone(), state.watermark(log))).collect();
-        return Some(CommitOutcome::Rebuild { state: Arc::clone(state), watermarks });
+        let watermarks = commit.covered.keys().map(|log| (log.clone(), state.last_flushed_segment(log))).collect();
+        return Some(CatalogCommitOutcome::Rebuild { state: Arc::clone(state), watermarks });
     }
     let why = state.check_commit(commit).err()?;
-    Some(CommitOutcome::Invalid { state: Arc::clone(state), why })
+    Some(CatalogCommitOutcome::Invalid { state: Arc::clone(state), why })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

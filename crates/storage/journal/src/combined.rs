@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use flamelake_runtime::clock::SharedClock;
 use ulid::Ulid;
 
-use crate::log::{LogId, LogStore, OldLog, WritableLog};
+use crate::log::{LogId, LogStore, ReplayableLog, WritableLog};
 use crate::{JournalError, JournalMetrics};
 
 /// A log store that creates new write-ahead logs in the currently configured store, and finds the logs of earlier runs in any of the
@@ -73,7 +73,7 @@ impl LogStore for CombinedLogStore {
 
     /// Opens the log of an earlier run in the first store that has data for it. The existence of its folder is not enough. If the bucket is
     /// a local folder, a log on a disk and a log in the bucket use the same subfolders.
-    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn ReplayableLog>, JournalError> {
         for place in &self.all {
             let old = place.open_old(log).await?;
             if old.bytes().await? > 0 {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_config::{ByteSize, KeywordValue};
+use flamelake_config::{ByteSize, CaseInsensitiveKeyword};
 
 flamelake_config::section! {
     /// The log: settings of the write-ahead log, which makes a push durable before it is acknowledged.
@@ -13,7 +13,7 @@ flamelake_config::section! {
         /// What decides which writer wins when two create the same object, for catalogs and for a log in a bucket. Empty: the object store,
         /// through conditional creates; the server does not start if the store lacks them. `etcd`: the etcd in `ring.etcd.endpoints`, for
         /// stores without conditional creates. Must be the same in all processes.
-        "log.arbiter" => pub arbiter: KeywordValue = KeywordValue::default(),
+        "log.arbiter" => pub arbiter: CaseInsensitiveKeyword = CaseInsensitiveKeyword::default(),
         /// Minimum time between the starts of two writes to the log. Longer intervals need fewer requests, but each push is acknowledged
         /// later. 0 = 2 ms on a disk, 250 ms on a bucket.
         "log.flush-interval" => pub flush_interval: Duration = Duration::ZERO,

@@ -21,10 +21,10 @@ use flamelake_runtime::clock::SharedClock;
 use tokio::sync::oneshot;
 use ulid::Ulid;
 
-use crate::log::{LogId, LogStore, OldLog, SegmentPutError, WritableLog, is_ingester_name};
+use crate::log::{LogId, LogStore, ReplayableLog, SegmentPutError, WritableLog, is_ingester_name};
 use crate::{JournalError, JournalMetrics};
 
-pub use faults::FileFaults;
+pub use faults::InjectedLogFileFaults;
 use reader::OldFileLog;
 use writer::{Command, Writer};
 
@@ -42,7 +42,7 @@ struct Shared {
     file_bytes: u64,
     clock: SharedClock,
     metrics: JournalMetrics,
-    faults: FileFaults,
+    faults: InjectedLogFileFaults,
 }
 
 impl FileLogStore {
@@ -53,14 +53,20 @@ impl FileLogStore {
         clock: SharedClock,
         metrics: JournalMetrics,
     ) -> Result<Self, JournalError> {
-        Self::open_with_faults(root, bytes_per_file, clock, metrics, FileFaults::default())
+        Self::open_with_faults(root, bytes_per_file, clock, metrics, InjectedLogFileFaults::default())
     }
 
     /// Opens a folder read-only and without locking it, so that segments can be read while the ingester that writes them is running. A
     /// segment that is just being written can appear damaged.
-    pub fn open_to_read(root: &Path, clock: SharedClock, metrics: JournalMetrics) -> Self {
-        let shared =
-            Shared { root: root.to_owned(), lock: None, file_bytes: 0, clock, metrics, faults: FileFaults::default() };
+    pub fn open_read_only(root: &Path, clock: SharedClock, metrics: JournalMetrics) -> Self {
+        let shared = Shared {
+            root: root.to_owned(),
+            lock: None,
+            file_bytes: 0,
+            clock,
+            metrics,
+            faults: InjectedLogFileFaults::default(),
+        };
         Self { shared: Arc::new(shared) }
     }
 
@@ -70,7 +76,7 @@ impl FileLogStore {
         file_bytes: u64,
         clock: SharedClock,
         metrics: JournalMetrics,
-        faults: FileFaults,
+        faults: InjectedLogFileFaults,
     ) -> Result<Self, JournalError> {
         folder::create_durable(root)?;
         let path = root.join("lock");
@@ -150,7 +156,7 @@ impl LogStore for FileLogStore {
         Ok(Box::new(log))
     }
 
-    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn ReplayableLog>, JournalError> {
         Ok(Box::new(OldFileLog::new(Arc::clone(&self.shared), log.clone())))
     }
 }

@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
 use crate::segment::BODY_BYTES_MAX;
-use crate::{JournalConfig, JournalEntry, JournalError, OldEpoch};
+use crate::{JournalConfig, JournalEntry, JournalError, LogOfEarlierRun};
 use uncovered::UncoveredBytes;
 
 /// Queued bytes are counted in semaphore permits of this size.
@@ -40,7 +40,7 @@ const APPLY_QUEUE: usize = 4;
 
 /// A value that is passed to [`DurableEntrySink::apply`] together with an entry. It stays in memory and is never written to the
 /// log.
-pub type EntryAttachment = Box<dyn std::any::Any + Send + Sync>;
+pub type InMemoryEntryAttachment = Box<dyn std::any::Any + Send + Sync>;
 
 /// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
 /// memory).
@@ -53,14 +53,14 @@ pub trait DurableEntrySink: Send + Sync + 'static {
 
     /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
     /// that point the segment is durable, but its pushes are not yet acknowledged.
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<EntryAttachment>)>);
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<InMemoryEntryAttachment>)>);
 }
 
 /// A push that is waiting until its segment is durable and has been loaded into the ingester's memory.
 #[derive(Debug)]
 struct PendingPush {
     entry: JournalEntry,
-    attachment: Option<EntryAttachment>,
+    attachment: Option<InMemoryEntryAttachment>,
     done: oneshot::Sender<Result<u64, JournalError>>,
     /// The push's share of `log.queue-bytes`, held until the push is in the ingester's memory.
     bytes_permit: OwnedSemaphorePermit,
@@ -96,14 +96,14 @@ struct Shared {
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
-    late: Mutex<Option<LateConfirmedSegment>>,
+    late: Mutex<Option<LogSegmentConfirmedTooLate>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
 /// A segment whose put succeeded, but too late to be trusted. Meanwhile, another process may have taken over the log, flushed it and
 /// deleted it without seeing this segment. Its rows are then not known to be safe, so its pushes have failed with [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
-pub struct LateConfirmedSegment {
+pub struct LogSegmentConfirmedTooLate {
     /// Number of the segment.
     pub seq: u64,
     /// The segment's entries, in order.
@@ -118,7 +118,7 @@ struct OpenEpoch {
 
 impl Journal {
     /// Begins a new write-ahead log, and writes an empty first segment so that the log appears in listings. Before you call this, replay
-    /// the ingester's earlier logs, which [`open_older_epochs`](crate::open_older_epochs) returns.
+    /// the ingester's earlier logs, which [`open_logs_of_earlier_runs`](crate::open_logs_of_earlier_runs) returns.
     #[boxed]
     pub async fn start(
         store: Arc<dyn LogStore>,
@@ -184,7 +184,7 @@ impl Journal {
     pub async fn append_with_attachment(
         &self,
         entry: JournalEntry,
-        attachment: Option<EntryAttachment>,
+        attachment: Option<InMemoryEntryAttachment>,
     ) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
@@ -198,7 +198,7 @@ impl Journal {
     fn enqueue(
         &self,
         entry: JournalEntry,
-        attachment: Option<EntryAttachment>,
+        attachment: Option<InMemoryEntryAttachment>,
     ) -> Result<oneshot::Receiver<Result<u64, JournalError>>, JournalError> {
         let bytes = entry.encoded_bytes();
         if bytes > ENTRY_BYTES_MAX {
@@ -228,7 +228,7 @@ impl Journal {
 
     /// Writes an empty segment to a new file or object, so that all earlier segments can be deleted. Returns the name
     /// of the log and the number of the new segment.
-    pub async fn start_new_file(&self) -> Result<(String, u64), JournalError> {
+    pub async fn start_new_log_file(&self) -> Result<(String, u64), JournalError> {
         let open = self.shared.open.lock().clone();
         open.log.cut().await?;
         let blank = JournalEntry { tenant: TenantId::anonymous(), frames: Vec::new() };
@@ -240,7 +240,7 @@ impl Journal {
     }
 
     /// Returns the number of the last durable segment in the current log.
-    pub fn last_durable_seq(&self) -> u64 {
+    pub fn last_durable_segment_number(&self) -> u64 {
         self.shared.durable.load(Ordering::Acquire)
     }
 
@@ -252,7 +252,7 @@ impl Journal {
 
     /// Returns, for each log, the last segment that must be flushed to blocks so that at most `keep_bytes` of log data
     /// remain. The map is empty if no more than that remains already.
-    pub fn segments_to_flush(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
+    pub fn last_segment_to_flush_per_log(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
         self.shared.uncovered.lock().oldest(keep_bytes)
     }
 
@@ -277,7 +277,7 @@ impl Journal {
         // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
         // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {
-            OldEpoch::open(&self.shared.store, id.clone()).await?.delete().await?;
+            LogOfEarlierRun::open(&self.shared.store, id.clone()).await?.delete_and_report_if_fully_removed().await?;
             tracing::info!(
                 log = log_name,
                 last,
@@ -304,16 +304,16 @@ impl Journal {
         }
     }
 
-    /// Returns the last segment if its put succeeded too late to be trusted (see [`LateConfirmedSegment`]). The result is final after
+    /// Returns the last segment if its put succeeded too late to be trusted (see [`LogSegmentConfirmedTooLate`]). The result is final after
     /// [`close`](Self::close).
-    pub fn late_confirmed_segment(&self) -> Option<LateConfirmedSegment> {
+    pub fn segment_confirmed_too_late(&self) -> Option<LogSegmentConfirmedTooLate> {
         self.shared.late.lock().clone()
     }
 
     /// Resolves if one of the background tasks of the write-ahead log has died, which is a bug. This process can then no longer append to
     /// the log.
     pub async fn wait_for_task_failure(&self) -> SupervisorError {
-        self.stages.failed().await
+        self.stages.wait_for_first_failure().await
     }
 
     /// Refuses new entries, writes the queued ones, and then writes the marker that ends the log (the tombstone). Idempotent.

@@ -3,11 +3,11 @@
 //!
 //! A good reading order:
 //!
-//! - [`Segment`] is the unit that is written.
+//! - [`WriteAheadLogSegment`] is the unit that is written.
 //! - [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
 //!   `test-suite`) checks both.
 //! - [`Journal`] appends to the current log, and groups concurrent pushes into one write.
-//! - [`OldEpoch`] replays the log of an earlier run.
+//! - [`LogOfEarlierRun`] replays the log of an earlier run.
 //!
 //! The crate knows nothing about the ingester's memory, blocks or catalogs, and treats profiles as opaque bytes. It delivers durable
 //! entries through [`DurableEntrySink`]. It learns which segments are stored in blocks through [`Journal::delete_flushed_segments`].
@@ -30,10 +30,10 @@ pub use combined::CombinedLogStore;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{DurableEntrySink, EntryAttachment, Journal, LateConfirmedSegment};
+pub use journal::{DurableEntrySink, InMemoryEntryAttachment, Journal, LogSegmentConfirmedTooLate};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;
-pub use old_epoch::{OldEpoch, SegmentStream, open_older_epochs};
+pub use old_epoch::{LogOfEarlierRun, SegmentStream, open_logs_of_earlier_runs};
 pub use open::{log_folder, open_log_store};
-pub use segment::{JournalEntry, Segment, SegmentError};
+pub use segment::{JournalEntry, LogSegmentDecodeError, WriteAheadLogSegment};

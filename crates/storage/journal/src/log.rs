@@ -10,7 +10,7 @@ use flamelake_runtime::clock::SharedClock;
 use futures::stream::BoxStream;
 use ulid::Ulid;
 
-use crate::{JournalError, JournalMetrics, Segment};
+use crate::{JournalError, JournalMetrics, WriteAheadLogSegment};
 
 /// Identifies one write-ahead log: the ingester that writes it, and the run of that ingester (the epoch).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -70,7 +70,7 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
     async fn create(&self, log: &LogId) -> Result<Box<dyn WritableLog>, JournalError>;
 
     /// Opens a log that its ingester no longer writes.
-    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError>;
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn ReplayableLog>, JournalError>;
 }
 
 /// Why a segment was not made durable.
@@ -112,11 +112,11 @@ pub trait WritableLog: Send + Sync + 'static {
 }
 
 /// Segments in ascending order. Damage appears as an error at its position, and the stream continues after it.
-pub type SegmentStream = BoxStream<'static, Result<Segment, JournalError>>;
+pub type SegmentStream = BoxStream<'static, Result<WriteAheadLogSegment, JournalError>>;
 
 /// A write-ahead log that its ingester no longer writes. It can be sealed against further appends, replayed and deleted.
 #[async_trait]
-pub trait OldLog: Send + Sync + 'static {
+pub trait ReplayableLog: Send + Sync + 'static {
     /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments left. Idempotent.
     async fn seal(&self) -> Result<u64, JournalError>;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_object_storage::{Bucket, ObjectEntry, PutOutcome, StorageError, StoreClockEstimate};
+use flamelake_object_storage::{Bucket, PutOutcome, StorageError, StoreClockEstimate, StoredObjectMetadata};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
@@ -19,8 +19,8 @@ use parking_lot::Mutex;
 use ulid::Ulid;
 
 use self::window::FetchWindow;
-use crate::log::{LogId, LogStore, OldLog, SegmentPutError, SegmentStream, WritableLog};
-use crate::{JournalError, JournalMetrics, Segment};
+use crate::log::{LogId, LogStore, ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
+use crate::{JournalError, JournalMetrics, WriteAheadLogSegment};
 
 /// Maximum pause between attempts of a put whose outcome is unknown.
 const PUT_PAUSE_MAX: Duration = Duration::from_secs(5);
@@ -90,7 +90,7 @@ impl LogStore for ObjectLogStore {
         Ok(Box::new(ObjectLog { shared: Arc::clone(&self.shared), id: log.clone(), known: Mutex::new(known) }))
     }
 
-    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn ReplayableLog>, JournalError> {
         Ok(Box::new(OldObjectLog { shared: Arc::clone(&self.shared), id: log.clone() }))
     }
 }
@@ -135,17 +135,21 @@ fn key_of(log: &LogId, seq: u64) -> String {
     format!("log/{}/{}/{seq:020}", log.ingester, log.epoch)
 }
 
-fn seq_of(entry: &ObjectEntry) -> Option<u64> {
+fn seq_of(entry: &StoredObjectMetadata) -> Option<u64> {
     entry.key.rsplit('/').next().filter(|name| name.len() == 20).and_then(|name| name.parse().ok())
 }
 
 impl Shared {
     /// Lists the log's objects with their segment numbers, ascending.
-    async fn list(&self, log: &LogId) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
+    async fn list(&self, log: &LogId) -> Result<Vec<(u64, StoredObjectMetadata)>, JournalError> {
         self.list_after(log, None).await
     }
 
-    async fn list_after(&self, log: &LogId, after: Option<&str>) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
+    async fn list_after(
+        &self,
+        log: &LogId,
+        after: Option<&str>,
+    ) -> Result<Vec<(u64, StoredObjectMetadata)>, JournalError> {
         let entries = self.bucket.list_after(&folder_of(log), after).await?;
         self.store_time.observe_listing(&entries);
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
@@ -153,7 +157,7 @@ impl Shared {
 
     /// Lists at least those objects of the log whose number is above `seq`. If earlier objects exist, the result includes one or more of
     /// them, so that the caller can detect a gap. If the segment `seq` exists, the listing starts there, which saves requests.
-    async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
+    async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, StoredObjectMetadata)>, JournalError> {
         if seq > 0 {
             let rest = self.list_after(log, Some(&key_of(log, seq - 1))).await?;
             if rest.first().is_some_and(|(first, _)| *first == seq) {
@@ -246,7 +250,7 @@ impl ObjectLog {
     async fn put_until_resolved(&self, seq: u64, bytes: &Bytes) -> Result<(), SegmentPutError> {
         let mut backoff = Backoff::new(Duration::from_millis(50), PUT_PAUSE_MAX);
         loop {
-            match self.attempt(seq, bytes, backoff.retries() == 0).await {
+            match self.attempt(seq, bytes, backoff.retry_count() == 0).await {
                 Ok(PutAttempt::Durable) => return Ok(()),
                 Ok(PutAttempt::Sealed) => return Err(SegmentPutError::Ended(self.sealed())),
                 Ok(PutAttempt::NotWritten(error)) => return Err(SegmentPutError::NotWritten(error)),
@@ -303,7 +307,7 @@ impl WritableLog for ObjectLog {
     }
 
     async fn close(&self, seq: u64) -> Result<(), JournalError> {
-        let tombstone = Segment::encode_tombstone(&self.id.ingester, self.id.epoch, seq);
+        let tombstone = WriteAheadLogSegment::encode_end_of_log_marker(&self.id.ingester, self.id.epoch, seq);
         match self.put(seq, tombstone).await {
             Ok(()) => Ok(()),
             // If another process has already written an end marker, the log is closed as intended.
@@ -330,13 +334,13 @@ impl OldObjectLog {
         let mut at = highest + 1;
         let mut absent = 0;
         while absent < ABSENT_MAX {
-            let tombstone = Segment::encode_tombstone(&self.id.ingester, self.id.epoch, at);
+            let tombstone = WriteAheadLogSegment::encode_end_of_log_marker(&self.id.ingester, self.id.epoch, at);
             let put = self.shared.bucket.put_if_absent(&key_of(&self.id, at), tombstone).await?;
             if put == PutOutcome::Created {
                 return Ok(at);
             }
             match self.shared.read(&self.id, at).await? {
-                Some(found) if Segment::is_tombstone(&found) => return Ok(at),
+                Some(found) if WriteAheadLogSegment::is_end_of_log_marker(&found) => return Ok(at),
                 // The log's ingester is still writing, and has used this number for a segment.
                 Some(_) => {
                     at += 1;
@@ -357,7 +361,11 @@ impl OldObjectLog {
     /// Returns the highest segment number of the log, and whether that object is the end marker (a tombstone).
     async fn end(&self) -> Result<(u64, bool), JournalError> {
         let Some((highest, _)) = self.shared.list(&self.id).await?.pop() else { return Ok((0, false)) };
-        let sealed = self.shared.read(&self.id, highest).await?.is_some_and(|bytes| Segment::is_tombstone(&bytes));
+        let sealed = self
+            .shared
+            .read(&self.id, highest)
+            .await?
+            .is_some_and(|bytes| WriteAheadLogSegment::is_end_of_log_marker(&bytes));
         Ok((highest, sealed))
     }
 
@@ -370,7 +378,7 @@ impl OldObjectLog {
     /// was written late, under the number of a segment that was already flushed and deleted. The missing segments are then in blocks too,
     /// so the gap is not damage.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
-        matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if Segment::is_tombstone(&bytes))
+        matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if WriteAheadLogSegment::is_end_of_log_marker(&bytes))
     }
 
     /// Fetches a segment without decoding it, and checks for a gap before it.
@@ -388,11 +396,11 @@ impl OldObjectLog {
 
     /// Decodes a fetched segment into items of the stream. If segments are missing before it, an error comes first. The segment itself
     /// follows, unless it is only the log's end marker.
-    fn unpack(&self, fetched: FetchedSegment) -> Vec<Result<Segment, JournalError>> {
+    fn unpack(&self, fetched: FetchedSegment) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
         let FetchedSegment { seq, missing, stored, .. } = fetched;
         let mut found: Vec<_> = missing.map(Err).into_iter().collect();
         let segment = match stored {
-            Ok(Some(bytes)) => match Segment::decode(&bytes) {
+            Ok(Some(bytes)) => match WriteAheadLogSegment::decode(&bytes) {
                 Ok(segment) if segment.tombstone => return found,
                 Ok(segment) if (segment.seq, segment.epoch) != (seq, self.id.epoch) => Err(self.damage(
                     seq,
@@ -444,7 +452,7 @@ impl Prefetcher {
         }
     }
 
-    async fn next(mut self) -> Option<(Vec<Result<Segment, JournalError>>, Self)> {
+    async fn next(mut self) -> Option<(Vec<Result<WriteAheadLogSegment, JournalError>>, Self)> {
         self.fill();
         let started = self.log.shared.clock.monotonic();
         let (fetched, bytes) = self.in_flight.next().await?;
@@ -456,7 +464,7 @@ impl Prefetcher {
 }
 
 #[async_trait]
-impl OldLog for OldObjectLog {
+impl ReplayableLog for OldObjectLog {
     async fn seal(&self) -> Result<u64, JournalError> {
         loop {
             let (highest, sealed) = self.end().await?;

@@ -5,43 +5,43 @@ use std::sync::Arc;
 use futures::{StreamExt, stream};
 
 pub use crate::log::SegmentStream;
-use crate::log::{LogId, LogStore, OldLog};
+use crate::log::{LogId, LogStore, ReplayableLog};
 use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-/// The write-ahead log of an earlier ingester run (an epoch), which can be replayed. After [`seal`](Self::seal), no process can append to
+/// The write-ahead log of an earlier ingester run (an epoch), which can be replayed. After [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number), no process can append to
 /// it.
-pub struct OldEpoch {
+pub struct LogOfEarlierRun {
     id: LogId,
-    log: Box<dyn OldLog>,
+    log: Box<dyn ReplayableLog>,
     clock: SharedClock,
     metrics: JournalMetrics,
 }
 
-impl std::fmt::Debug for OldEpoch {
+impl std::fmt::Debug for LogOfEarlierRun {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "OldEpoch({})", self.id.name())
+        write!(f, "LogOfEarlierRun({})", self.id.name())
     }
 }
 
 /// Opens all write-ahead logs of an ingester, oldest first. `excluded_log_name` is the name (`<ingester>/<epoch>`) of the log that is being
 /// written now, which is left out.
-pub async fn open_older_epochs(
+pub async fn open_logs_of_earlier_runs(
     store: &Arc<dyn LogStore>,
     ingester_name: &str,
     excluded_log_name: Option<&str>,
-) -> Result<Vec<OldEpoch>, JournalError> {
+) -> Result<Vec<LogOfEarlierRun>, JournalError> {
     let mut found = Vec::new();
     for epoch in store.epochs(ingester_name).await? {
         let id = LogId { ingester: ingester_name.to_owned(), epoch };
         if excluded_log_name != Some(id.name().as_str()) {
-            found.push(OldEpoch::open(store, id).await?);
+            found.push(LogOfEarlierRun::open(store, id).await?);
         }
     }
     Ok(found)
 }
 
-impl OldEpoch {
+impl LogOfEarlierRun {
     /// Opens the write-ahead log with this id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
         let log = store.open_old(&id).await?;
@@ -59,16 +59,16 @@ impl OldEpoch {
     }
 
     /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments. Idempotent.
-    pub async fn seal(&self) -> Result<u64, JournalError> {
+    pub async fn seal_and_return_last_segment_number(&self) -> Result<u64, JournalError> {
         self.log.seal().await
     }
 
-    /// Streams the segments with a number above `after_segment_number`, in order. Call [`seal`](Self::seal) first.
+    /// Streams the segments with a number above `after_segment_number`, in order. Call [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number) first.
     ///
     /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless its
     /// rows are in blocks. The stream continues after both. [`JournalError::Vanished`] means that another process has flushed and deleted
     /// the segment meanwhile.
-    pub async fn segments(&self, after_segment_number: u64) -> Result<SegmentStream, JournalError> {
+    pub async fn read_segments_after(&self, after_segment_number: u64) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after_segment_number).await?;
         let clock = Arc::clone(&self.clock);
         let metrics = self.metrics.clone();
@@ -86,7 +86,7 @@ impl OldEpoch {
 
     /// Deletes the segments, whose rows must all be in blocks. Returns true if nothing of the log is left, so that the catalogs can forget
     /// it. In a bucket, the log's end marker stays for `log.tombstone-keep`, so call this again periodically.
-    pub async fn delete(&self) -> Result<bool, JournalError> {
+    pub async fn delete_and_report_if_fully_removed(&self) -> Result<bool, JournalError> {
         self.log.delete().await
     }
 }

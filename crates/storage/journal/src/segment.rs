@@ -46,7 +46,7 @@ impl JournalEntry {
 
 /// A decoded segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Segment {
+pub struct WriteAheadLogSegment {
     /// The id of the log to which the segment was written. Each run of an ingester has a new one.
     pub epoch: Ulid,
     /// The segment's number within its log.
@@ -61,7 +61,7 @@ pub struct Segment {
 
 /// Why bytes are not a valid segment.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SegmentError {
+pub enum LogSegmentDecodeError {
     /// The input is shorter than the header, or than the lengths in it.
     #[error("the log segment is truncated")]
     Truncated,
@@ -107,21 +107,21 @@ impl Header {
         HEADER_BYTES + self.stored_bytes + TRAILER_BYTES
     }
 
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, SegmentError> {
-        let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(SegmentError::Truncated)?;
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, LogSegmentDecodeError> {
+        let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or(LogSegmentDecodeError::Truncated)?;
         if header[..4] != MAGIC {
-            return Err(SegmentError::Magic);
+            return Err(LogSegmentDecodeError::Magic);
         }
         if crc32c::crc32c(&header[..40]) != u32_at(header, 40) {
-            return Err(SegmentError::Checksum { part: "header" });
+            return Err(LogSegmentDecodeError::Checksum { part: "header" });
         }
         if header[4] != VERSION {
-            return Err(SegmentError::Version { version: header[4] });
+            return Err(LogSegmentDecodeError::Version { version: header[4] });
         }
         let tombstone = match header[5] {
             KIND_SEGMENT => false,
             KIND_TOMBSTONE => true,
-            _ => return Err(SegmentError::Malformed { what: "its header has an unknown segment type" }),
+            _ => return Err(LogSegmentDecodeError::Malformed { what: "its header has an unknown segment type" }),
         };
         let mut epoch = [0; 16];
         epoch.copy_from_slice(&header[8..24]);
@@ -142,44 +142,44 @@ fn u32_at(bytes: &[u8; HEADER_BYTES], at: usize) -> u32 {
     u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
-impl Segment {
+impl WriteAheadLogSegment {
     /// Decodes the segment at the start of `bytes`, and ignores what follows it.
-    pub fn decode(bytes: &[u8]) -> Result<Self, SegmentError> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, LogSegmentDecodeError> {
         let header = check(bytes)?;
         let stored = &bytes[HEADER_BYTES..HEADER_BYTES + header.stored_bytes];
         let body = unpack(&header, stored)?;
         let (ingester, entries) = Body { bytes: body }.parse()?;
         let Header { epoch, seq, tombstone, .. } = header;
         if tombstone && !entries.is_empty() {
-            return Err(SegmentError::Malformed { what: "it is an end marker, but contains entries" });
+            return Err(LogSegmentDecodeError::Malformed { what: "it is an end marker, but contains entries" });
         }
         Ok(Self { epoch, seq, ingester, tombstone, entries })
     }
 
     /// Encodes a tombstone, which is an empty segment that marks the end of a log.
-    pub fn encode_tombstone(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
+    pub fn encode_end_of_log_marker(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
         PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
     }
 
     /// Whether `bytes` start with a valid tombstone (the empty segment that marks the end of a log).
-    pub fn is_tombstone(bytes: &[u8]) -> bool {
+    pub fn is_end_of_log_marker(bytes: &[u8]) -> bool {
         check(bytes).is_ok_and(|header| header.tombstone)
     }
 }
 
 /// Parses the header and verifies both checksums, without decompressing the body.
-pub(crate) fn check(bytes: &[u8]) -> Result<Header, SegmentError> {
+pub(crate) fn check(bytes: &[u8]) -> Result<Header, LogSegmentDecodeError> {
     let header = Header::parse(bytes)?;
     let end = HEADER_BYTES + header.stored_bytes;
     let trailer: &[u8; TRAILER_BYTES] =
-        bytes.get(end..).and_then(<[u8]>::first_chunk).ok_or(SegmentError::Truncated)?;
+        bytes.get(end..).and_then(<[u8]>::first_chunk).ok_or(LogSegmentDecodeError::Truncated)?;
     if crc32c::crc32c(&bytes[..end]) != u32::from_le_bytes(*trailer) {
-        return Err(SegmentError::Checksum { part: "segment" });
+        return Err(LogSegmentDecodeError::Checksum { part: "segment" });
     }
     Ok(header)
 }
 
-fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, SegmentError> {
+fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, LogSegmentDecodeError> {
     let raw_bytes = header.raw_bytes;
     match header.codec {
         CODEC_STORED if raw_bytes == stored.len() => Ok(Bytes::copy_from_slice(stored)),
@@ -187,11 +187,13 @@ fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, SegmentError> {
             let mut raw = vec![0; raw_bytes];
             match lz4_flex::block::decompress_into(stored, &mut raw) {
                 Ok(written) if written == raw_bytes => Ok(Bytes::from(raw)),
-                _ => Err(SegmentError::Malformed { what: "its body cannot be decompressed" }),
+                _ => Err(LogSegmentDecodeError::Malformed { what: "its body cannot be decompressed" }),
             }
         }
-        CODEC_STORED | CODEC_LZ4 => Err(SegmentError::Malformed { what: "its header has an impossible body length" }),
-        _ => Err(SegmentError::Malformed { what: "its header has an unknown compression codec" }),
+        CODEC_STORED | CODEC_LZ4 => {
+            Err(LogSegmentDecodeError::Malformed { what: "its header has an impossible body length" })
+        }
+        _ => Err(LogSegmentDecodeError::Malformed { what: "its header has an unknown compression codec" }),
     }
 }
 
@@ -297,19 +299,22 @@ struct Body {
 }
 
 impl Body {
-    fn parse(mut self) -> Result<(String, Vec<JournalEntry>), SegmentError> {
+    fn parse(mut self) -> Result<(String, Vec<JournalEntry>), LogSegmentDecodeError> {
         let length = self.u16()?;
         let ingester = self.text(length)?;
         let tenants = self.list(1, |body| {
             let length = usize::from(body.take(1)?[0]);
             let text = body.text(length)?;
-            TenantId::parse(&text).map_err(|_| SegmentError::Malformed { what: "it contains an invalid tenant id" })
+            TenantId::parse(&text)
+                .map_err(|_| LogSegmentDecodeError::Malformed { what: "it contains an invalid tenant id" })
         })?;
         let entries = self.list(8, |body| {
             let tenant = body.u32()? as usize;
             let tenant = tenants
                 .get(tenant)
-                .ok_or(SegmentError::Malformed { what: "an entry refers to a tenant that the segment does not list" })?
+                .ok_or(LogSegmentDecodeError::Malformed {
+                    what: "an entry refers to a tenant that the segment does not list",
+                })?
                 .clone();
             let frames = body.list(4, |body| {
                 let length = body.u32()? as usize;
@@ -324,33 +329,33 @@ impl Body {
     fn list<T>(
         &mut self,
         item_bytes_min: usize,
-        mut item: impl FnMut(&mut Self) -> Result<T, SegmentError>,
-    ) -> Result<Vec<T>, SegmentError> {
+        mut item: impl FnMut(&mut Self) -> Result<T, LogSegmentDecodeError>,
+    ) -> Result<Vec<T>, LogSegmentDecodeError> {
         let count = self.u32()? as usize;
         if count > self.bytes.len() / item_bytes_min {
-            return Err(SegmentError::Truncated);
+            return Err(LogSegmentDecodeError::Truncated);
         }
         (0..count).map(|_| item(self)).collect()
     }
 
-    fn take(&mut self, count: usize) -> Result<Bytes, SegmentError> {
-        if count > self.bytes.len() { Err(SegmentError::Truncated) } else { Ok(self.bytes.split_to(count)) }
+    fn take(&mut self, count: usize) -> Result<Bytes, LogSegmentDecodeError> {
+        if count > self.bytes.len() { Err(LogSegmentDecodeError::Truncated) } else { Ok(self.bytes.split_to(count)) }
     }
 
-    fn u16(&mut self) -> Result<usize, SegmentError> {
+    fn u16(&mut self) -> Result<usize, LogSegmentDecodeError> {
         let bytes = self.take(2)?;
         Ok(usize::from(u16::from_le_bytes([bytes[0], bytes[1]])))
     }
 
-    fn u32(&mut self) -> Result<u32, SegmentError> {
+    fn u32(&mut self) -> Result<u32, LogSegmentDecodeError> {
         let bytes = self.take(4)?;
         Ok(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
     }
 
-    fn text(&mut self, length: usize) -> Result<String, SegmentError> {
+    fn text(&mut self, length: usize) -> Result<String, LogSegmentDecodeError> {
         let bytes = self.take(length)?;
         String::from_utf8(bytes.to_vec())
-            .map_err(|_| SegmentError::Malformed { what: "it contains a name that is not valid UTF-8" })
+            .map_err(|_| LogSegmentDecodeError::Malformed { what: "it contains a name that is not valid UTF-8" })
     }
 }
 
@@ -377,7 +382,7 @@ mod tests {
     proptest! {
         #[test]
         fn what_was_written_is_read(entries in entries()) {
-            let segment = Segment::decode(&encode(&entries)).unwrap();
+            let segment = WriteAheadLogSegment::decode(&encode(&entries)).unwrap();
             prop_assert_eq!(&segment.ingester, "one");
             prop_assert_eq!((segment.epoch, segment.seq, segment.tombstone), (Ulid::from_parts(7, 8), 9, false));
             prop_assert_eq!(segment.entries, entries);
@@ -396,19 +401,19 @@ mod tests {
             let mut bytes = encode(&entries).to_vec();
             let at = at.index(bytes.len());
             bytes[at] ^= 1u8 << bit;
-            prop_assert!(Segment::decode(&bytes).is_err());
+            prop_assert!(WriteAheadLogSegment::decode(&bytes).is_err());
         }
 
         #[test]
         fn random_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _ = Segment::decode(&bytes);
+            let _ = WriteAheadLogSegment::decode(&bytes);
             let _ = Body { bytes: Bytes::from(bytes.clone()) }.parse();
             let mut dressed = PackedBody::pack("x", &[]);
             dressed.bytes.truncate(HEADER_BYTES);
             dressed.bytes.extend_from_slice(&bytes);
             dressed.raw_bytes = 1000;
             dressed.codec = CODEC_LZ4;
-            prop_assert!(Segment::decode(&dressed.finish(Ulid::nil(), 1)).is_err());
+            prop_assert!(WriteAheadLogSegment::decode(&dressed.finish(Ulid::nil(), 1)).is_err());
         }
     }
 
@@ -417,7 +422,7 @@ mod tests {
         let bytes =
             encode(&[JournalEntry { tenant: TenantId::anonymous(), frames: vec![Bytes::from_static(b"frame")] }]);
         for end in 0..bytes.len() {
-            assert!(Segment::decode(&bytes[..end]).is_err(), "{end}");
+            assert!(WriteAheadLogSegment::decode(&bytes[..end]).is_err(), "{end}");
         }
     }
 
@@ -427,7 +432,7 @@ mod tests {
         bytes[4] = 2;
         let crc = crc32c::crc32c(&bytes[..40]);
         bytes[40..44].copy_from_slice(&crc.to_le_bytes());
-        assert_eq!(Segment::decode(&bytes), Err(SegmentError::Version { version: 2 }));
+        assert_eq!(WriteAheadLogSegment::decode(&bytes), Err(LogSegmentDecodeError::Version { version: 2 }));
     }
 
     #[test]
@@ -439,8 +444,11 @@ mod tests {
 
     #[test]
     fn tombstones_are_known() {
-        let bytes = Segment::encode_tombstone("one", Ulid::nil(), 4);
-        assert!(Segment::is_tombstone(&bytes) && !Segment::is_tombstone(&encode(&[])));
-        assert!(Segment::decode(&bytes).unwrap().tombstone);
+        let bytes = WriteAheadLogSegment::encode_end_of_log_marker("one", Ulid::nil(), 4);
+        assert!(
+            WriteAheadLogSegment::is_end_of_log_marker(&bytes)
+                && !WriteAheadLogSegment::is_end_of_log_marker(&encode(&[]))
+        );
+        assert!(WriteAheadLogSegment::decode(&bytes).unwrap().tombstone);
     }
 }

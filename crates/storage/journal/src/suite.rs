@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
-    DurableEntrySink, EntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, OldEpoch,
-    Segment, open_older_epochs,
+    DurableEntrySink, InMemoryEntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId,
+    LogOfEarlierRun, LogStore, WriteAheadLogSegment, open_logs_of_earlier_runs,
 };
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
@@ -49,13 +49,13 @@ impl DurableEntrySink for RecordingEntrySink {
         self.epochs.lock().push(log_name.to_owned());
     }
 
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<EntryAttachment>)>) {
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<InMemoryEntryAttachment>)>) {
         self.applied.lock().extend(entries.into_iter().map(|(entry, _)| (seq, entry)));
     }
 }
 
 /// Builds a log entry that holds `text` in place of an encoded profile.
-pub fn text_entry(tenant: &str, text: &str) -> JournalEntry {
+pub fn log_entry_from_text(tenant: &str, text: &str) -> JournalEntry {
     let tenant = TenantId::parse(tenant).expect("a valid tenant");
     JournalEntry { tenant, frames: vec![Bytes::copy_from_slice(text.as_bytes())] }
 }
@@ -82,15 +82,18 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
 }
 
 /// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
-pub async fn replay(epoch: &OldEpoch, after_segment_number: u64) -> Vec<Result<Segment, JournalError>> {
-    epoch.seal().await.unwrap();
-    epoch.segments(after_segment_number).await.unwrap().collect().await
+pub async fn seal_log_and_read_segments(
+    epoch: &LogOfEarlierRun,
+    after_segment_number: u64,
+) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
+    epoch.seal_and_return_last_segment_number().await.unwrap();
+    epoch.read_segments_after(after_segment_number).await.unwrap().collect().await
 }
 
-/// Like [`replay`], flattened to `(seq, entry)`. Panics on damage.
-pub async fn replay_entries(epoch: &OldEpoch, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
-    let segments = replay(epoch, after_segment_number).await;
-    let entries = |segment: Result<Segment, JournalError>| {
+/// Like [`seal_log_and_read_segments`], flattened to `(seq, entry)`. Panics on damage.
+pub async fn seal_log_and_read_entries(epoch: &LogOfEarlierRun, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
+    let segments = seal_log_and_read_segments(epoch, after_segment_number).await;
+    let entries = |segment: Result<WriteAheadLogSegment, JournalError>| {
         let segment = segment.unwrap();
         segment.entries.into_iter().map(move |entry| (segment.seq, entry)).collect::<Vec<_>>()
     };
@@ -100,34 +103,39 @@ pub async fn replay_entries(epoch: &OldEpoch, after_segment_number: u64) -> Vec<
 async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
     let (journal, head) = start_test_journal(&store).await;
-    let pushes = (0..100).map(|number| journal.append(text_entry(["a", "b"][number % 2], &format!("push {number}"))));
+    let pushes =
+        (0..100).map(|number| journal.append(log_entry_from_text(["a", "b"][number % 2], &format!("push {number}"))));
     let seqs: Vec<u64> = futures::future::join_all(pushes).await.into_iter().map(Result::unwrap).collect();
     assert!(seqs.is_sorted() && seqs[0] == 2, "numbers ascend and start behind the empty segment: {seqs:?}");
-    assert_eq!(journal.last_durable_seq(), *seqs.last().unwrap());
+    assert_eq!(journal.last_durable_segment_number(), *seqs.last().unwrap());
     assert_eq!(head.started_log_names(), [journal.log_name()]);
     assert!(journal.unflushed_bytes() > 0);
     let name = journal.log_name();
     let applied = head.applied_entries();
     assert_eq!(applied.len(), 100);
     assert!(
-        open_older_epochs(&store, "one", Some(&name)).await.unwrap().is_empty(),
+        open_logs_of_earlier_runs(&store, "one", Some(&name)).await.unwrap().is_empty(),
         "the open epoch is not an old one"
     );
     journal.close().await;
-    assert!(matches!(journal.append(text_entry("a", "late")).await, Err(JournalError::Closed)));
+    assert!(matches!(journal.append(log_entry_from_text("a", "late")).await, Err(JournalError::Closed)));
     drop((journal, store));
 
     let store = open().await;
-    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
-    assert_eq!(epochs.iter().map(OldEpoch::log_name).collect::<Vec<_>>(), [name]);
-    assert_eq!(replay_entries(&epochs[0], 0).await, applied);
+    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    assert_eq!(epochs.iter().map(LogOfEarlierRun::log_name).collect::<Vec<_>>(), [name]);
+    assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, applied);
     let half = applied[50].0;
     let rest: Vec<_> = applied.iter().filter(|(seq, _)| *seq > half).cloned().collect();
-    assert_eq!(replay_entries(&epochs[0], half).await, rest);
-    assert_eq!(epochs[0].seal().await.unwrap(), *seqs.last().unwrap(), "sealing twice changes nothing");
+    assert_eq!(seal_log_and_read_entries(&epochs[0], half).await, rest);
+    assert_eq!(
+        epochs[0].seal_and_return_last_segment_number().await.unwrap(),
+        *seqs.last().unwrap(),
+        "sealing twice changes nothing"
+    );
     assert!(epochs[0].stored_bytes().await.unwrap() > 0);
-    epochs[0].delete().await.unwrap();
-    assert!(replay(&epochs[0], 0).await.is_empty());
+    epochs[0].delete_and_report_if_fully_removed().await.unwrap();
+    assert!(seal_log_and_read_segments(&epochs[0], 0).await.is_empty());
 }
 
 async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
@@ -135,7 +143,7 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
     let (journal, head) = start_test_journal(&store).await;
     let name = journal.log_name();
     for number in 0..5 {
-        journal.append(text_entry("a", &format!("push {number}"))).await.unwrap();
+        journal.append(log_entry_from_text("a", &format!("push {number}"))).await.unwrap();
     }
     let applied = head.applied_entries();
     drop((journal, store));
@@ -143,13 +151,13 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
     let store = open().await;
     let (next, _) = start_test_journal(&store).await;
     assert!(next.log_name() > name, "a fresh epoch is above the older ones");
-    let epochs = open_older_epochs(&store, "one", Some(&next.log_name())).await.unwrap();
+    let epochs = open_logs_of_earlier_runs(&store, "one", Some(&next.log_name())).await.unwrap();
     let crashed = epochs.iter().find(|epoch| epoch.log_name() == name).unwrap();
-    assert_eq!(replay_entries(crashed, 0).await, applied);
+    assert_eq!(seal_log_and_read_entries(crashed, 0).await, applied);
     next.close().await;
-    for epoch in open_older_epochs(&store, "one", None).await.unwrap() {
-        epoch.seal().await.unwrap();
-        epoch.delete().await.unwrap();
+    for epoch in open_logs_of_earlier_runs(&store, "one", None).await.unwrap() {
+        epoch.seal_and_return_last_segment_number().await.unwrap();
+        epoch.delete_and_report_if_fully_removed().await.unwrap();
     }
 }
 
@@ -159,24 +167,24 @@ async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn Log
     // Write incompressible data, so that a log on a disk with small files has to rotate them.
     for number in 0..20u64 {
         let text = incompressible_text(number, 2000);
-        journal.append(text_entry("a", &text)).await.unwrap();
+        journal.append(log_entry_from_text("a", &text)).await.unwrap();
     }
-    let last = journal.last_durable_seq();
+    let last = journal.last_durable_segment_number();
     journal.delete_flushed_segments(last).await.unwrap();
     assert_eq!(journal.unflushed_bytes(), 0);
     let name = journal.log_name();
-    journal.append(text_entry("a", "after")).await.unwrap();
+    journal.append(log_entry_from_text("a", "after")).await.unwrap();
     drop((journal, store));
 
     let store = open().await;
-    let epochs = open_older_epochs(&store, "one", None).await.unwrap();
+    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
     let epoch = epochs.iter().find(|epoch| epoch.log_name() == name).unwrap();
-    let left = replay_entries(epoch, 0).await;
+    let left = seal_log_and_read_entries(epoch, 0).await;
     assert!(left.len() < 20, "covered segments are gone: {}", left.len());
-    assert_eq!(left.last().unwrap(), &(last + 1, text_entry("a", "after")));
+    assert_eq!(left.last().unwrap(), &(last + 1, log_entry_from_text("a", "after")));
     for epoch in epochs {
-        epoch.seal().await.unwrap();
-        epoch.delete().await.unwrap();
+        epoch.seal_and_return_last_segment_number().await.unwrap();
+        epoch.delete_and_report_if_fully_removed().await.unwrap();
     }
 }
 
@@ -184,23 +192,23 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     let store = open().await;
     let id = LogId { ingester: "two".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
     let log = store.create(&id).await.unwrap();
-    let segment = |seq| PackedBody::pack("two", &[text_entry("a", "x")]).finish(id.epoch, seq);
+    let segment = |seq| PackedBody::pack("two", &[log_entry_from_text("a", "x")]).finish(id.epoch, seq);
     for seq in 1..=3 {
         log.put(seq, segment(seq)).await.unwrap();
     }
     log.close(4).await.unwrap();
     drop(log);
     assert_eq!(store.ingesters().await.unwrap().iter().filter(|name| *name == "two").count(), 1);
-    let old = OldEpoch::open(&store, id.clone()).await.unwrap();
-    assert_eq!(old.seal().await.unwrap(), 3);
-    assert_eq!(replay(&old, 0).await.len(), 3);
+    let old = LogOfEarlierRun::open(&store, id.clone()).await.unwrap();
+    assert_eq!(old.seal_and_return_last_segment_number().await.unwrap(), 3);
+    assert_eq!(seal_log_and_read_segments(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {
         // Open the log for writing a second time. This simulates a suspended ingester that has not noticed that another process has ended
         // its log.
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(SegmentPutError::Ended(JournalError::Sealed { .. }))));
     }
-    old.delete().await.unwrap();
+    old.delete_and_report_if_fully_removed().await.unwrap();
 }
 
 async fn names_are_checked<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {

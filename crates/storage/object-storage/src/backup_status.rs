@@ -14,7 +14,7 @@ use crate::{Bucket, StorageError};
 pub const BACKUP_STATUS_KEY: &str = "last-backup.json";
 /// The placeholder `*`, which the backup status uses instead of a tenant name. Its entry applies to all tenants without an entry of their
 /// own, and to data that belongs to no tenant.
-pub const ALL_TENANTS: &str = "*";
+pub const ALL_TENANTS_PLACEHOLDER: &str = "*";
 /// Maximum number of attempts to record a run while other backup jobs overwrite the same object.
 const ATTEMPTS_MAX: u32 = 5;
 
@@ -24,15 +24,15 @@ pub struct BackupStatus {
     /// The worst case over all destinations and tenants: the oldest time of a last success, and the newest time of a failure. Flamelake
     /// 0.3.0 reads and writes only these two times.
     #[serde(flatten)]
-    pub worst: BackupTimes,
+    pub worst: LastBackupSuccessAndFailure,
     /// The results by backup destination, and then by tenant.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub places: BTreeMap<String, BTreeMap<String, BackupTimes>>,
+    pub places: BTreeMap<String, BTreeMap<String, LastBackupSuccessAndFailure>>,
 }
 
 /// The last success and failure of the backups of one tenant to one destination. Times are in Unix milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BackupTimes {
+pub struct LastBackupSuccessAndFailure {
     /// When the last successful run began.
     pub succeeded_at_ms: Option<i64>,
     /// When the last run ended, if it failed.
@@ -41,17 +41,17 @@ pub struct BackupTimes {
 
 /// The result of one backup run, which [`record_backup_run`] adds to the stored status.
 #[derive(Clone, Debug, Default)]
-pub struct BackupRun {
+pub struct BackupRunResult {
     /// The destination of the backup.
     pub place: String,
     /// When the run began, in Unix milliseconds.
     pub began_ms: i64,
     /// When the run ended, in Unix milliseconds.
     pub ended_ms: i64,
-    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS`] in `outcomes` applies to each tenant that has no
+    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS_PLACEHOLDER`] in `outcomes` applies to each tenant that has no
     /// entry of its own.
     pub covers_all: bool,
-    /// The outcome for each tenant name, or for [`ALL_TENANTS`].
+    /// The outcome for each tenant name, or for [`ALL_TENANTS_PLACEHOLDER`].
     pub outcomes: BTreeMap<String, BackupOutcome>,
 }
 
@@ -67,19 +67,21 @@ pub enum BackupOutcome {
 }
 
 impl BackupStatus {
-    fn apply(&mut self, run: &BackupRun) {
+    fn apply(&mut self, run: &BackupRunResult) {
         // Flamelake 0.3.0 stored only one time for the last successful backup. Use that time for each destination and tenant that has no
         // entry of its own yet.
         let inherited_ms = self.worst.succeeded_at_ms.filter(|_| self.places.is_empty());
         let before = self.places.remove(&run.place).unwrap_or_default();
         let mut entries = if run.covers_all { BTreeMap::new() } else { before.clone() };
         for (tenant, outcome) in &run.outcomes {
-            let last = before.get(tenant).or(before.get(ALL_TENANTS));
+            let last = before.get(tenant).or(before.get(ALL_TENANTS_PLACEHOLDER));
             let last_success_ms = last.map_or(inherited_ms, |times| times.succeeded_at_ms);
             let times = match outcome {
-                BackupOutcome::Succeeded => BackupTimes { succeeded_at_ms: Some(run.began_ms), failed_at_ms: None },
+                BackupOutcome::Succeeded => {
+                    LastBackupSuccessAndFailure { succeeded_at_ms: Some(run.began_ms), failed_at_ms: None }
+                }
                 BackupOutcome::Failed => {
-                    BackupTimes { succeeded_at_ms: last_success_ms, failed_at_ms: Some(run.ended_ms) }
+                    LastBackupSuccessAndFailure { succeeded_at_ms: last_success_ms, failed_at_ms: Some(run.ended_ms) }
                 }
                 BackupOutcome::Retired => {
                     entries.remove(tenant);
@@ -94,7 +96,7 @@ impl BackupStatus {
 
         let all = || self.places.values().flat_map(BTreeMap::values);
         if all().next().is_some() || !before.is_empty() {
-            self.worst = BackupTimes {
+            self.worst = LastBackupSuccessAndFailure {
                 succeeded_at_ms: all().map(|times| times.succeeded_at_ms).min().flatten(),
                 failed_at_ms: all().filter_map(|times| times.failed_at_ms).max(),
             };
@@ -114,7 +116,7 @@ pub async fn read_backup_status(bucket: &Bucket) -> Result<Option<BackupStatus>,
 
 /// Updates the stored backup status with the result of one run. Entries of other destinations and tenants are not
 /// changed.
-pub async fn record_backup_run(bucket: &Bucket, run: &BackupRun) -> Result<(), StorageError> {
+pub async fn record_backup_run(bucket: &Bucket, run: &BackupRunResult) -> Result<(), StorageError> {
     // Two jobs can finish at the same time and overwrite each other, so read the status back until it contains this
     // run.
     for _ in 0..ATTEMPTS_MAX {
@@ -141,8 +143,8 @@ mod tests {
     /// Records a run that begins and ends at `at_ms`, and returns the oldest success and the newest failure.
     async fn play(bucket: &Bucket, place: &str, at_ms: i64, outcomes: &[(&str, BackupOutcome)]) -> [Option<i64>; 2] {
         let outcomes = BTreeMap::from_iter(outcomes.iter().map(|(tenant, outcome)| ((*tenant).to_owned(), *outcome)));
-        let covers_all = outcomes.get(ALL_TENANTS).is_some_and(|outcome| *outcome != Failed);
-        let run = BackupRun { place: place.to_owned(), began_ms: at_ms, ended_ms: at_ms, covers_all, outcomes };
+        let covers_all = outcomes.get(ALL_TENANTS_PLACEHOLDER).is_some_and(|outcome| *outcome != Failed);
+        let run = BackupRunResult { place: place.to_owned(), began_ms: at_ms, ended_ms: at_ms, covers_all, outcomes };
         record_backup_run(bucket, &run).await.unwrap();
         let worst = read_backup_status(bucket).await.unwrap().unwrap_or_default().worst;
         [worst.succeeded_at_ms, worst.failed_at_ms]

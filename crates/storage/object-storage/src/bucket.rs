@@ -23,8 +23,8 @@ use prometheus::Registry;
 use tokio::sync::Semaphore;
 use tracing::{Instrument as _, Span};
 
-use self::arbiter::CreateArbiter;
-use self::local_cache::LocalCache;
+use self::arbiter::PutIfAbsentArbiter;
+use self::local_cache::ObjectDiskCache;
 use self::upload::ObjectUpload;
 use crate::disk::{Disk, FreeSpaceLevel};
 use crate::error::StorageError;
@@ -62,7 +62,7 @@ pub enum PutOutcome {
 
 /// One object of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ObjectEntry {
+pub struct StoredObjectMetadata {
     /// The object's key, relative to the bucket's prefix.
     pub key: String,
     /// Size of the object.
@@ -73,21 +73,21 @@ pub struct ObjectEntry {
 
 /// The dependencies of a bucket.
 #[derive(Clone, Debug)]
-pub struct BucketDeps {
+pub struct BucketClockAndMetricsRegistry {
     /// The clock for timeouts and pauses.
     pub clock: SharedClock,
     /// The registry for request metrics.
     pub registry: Registry,
 }
 
-impl BucketDeps {
+impl BucketClockAndMetricsRegistry {
     /// Uses the given clock and registry.
     pub fn new(clock: SharedClock, registry: &Registry) -> Self {
         Self { clock, registry: registry.clone() }
     }
 }
 
-impl Default for BucketDeps {
+impl Default for BucketClockAndMetricsRegistry {
     /// Uses the system clock and a registry that is not exported.
     fn default() -> Self {
         Self { clock: SystemClock::shared(), registry: Registry::new() }
@@ -121,8 +121,8 @@ struct Inner {
     hedges: Arc<HedgeBudget>,
     spare_requests: Arc<Semaphore>,
     /// Decides between concurrent creates of the same key. It is set only for a store without conditional creates.
-    arbiter: Option<Arc<dyn CreateArbiter>>,
-    local_cache: Option<LocalCache>,
+    arbiter: Option<Arc<dyn PutIfAbsentArbiter>>,
+    local_cache: Option<ObjectDiskCache>,
     disk: Option<Arc<Disk>>,
 }
 
@@ -136,11 +136,11 @@ impl Bucket {
     /// Creates an empty bucket in memory, for tests and `storage.backend=in-memory`.
     pub fn in_memory() -> Self {
         let store = Arc::new(object_store::memory::InMemory::new());
-        Self::from_store(store, RetryPolicy::single_attempt(), BucketDeps::default())
+        Self::from_store(store, RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default())
     }
 
     /// Wraps any store, such as a [faulty](crate::faulty) one.
-    pub fn from_store(store: Arc<dyn ObjectStore>, retry: RetryPolicy, deps: BucketDeps) -> Self {
+    pub fn from_store(store: Arc<dyn ObjectStore>, retry: RetryPolicy, deps: BucketClockAndMetricsRegistry) -> Self {
         let metrics = Metrics::register(&deps.registry);
         Self {
             inner: Arc::new(Inner {
@@ -182,7 +182,7 @@ impl Bucket {
 
     /// Makes an external service (`arbiter`) decide which of several concurrent put-if-absent calls succeeds. Use it for stores that lack
     /// conditional creates.
-    pub fn with_arbiter(self, arbiter: Arc<dyn CreateArbiter>) -> Self {
+    pub fn with_put_if_absent_arbiter(self, arbiter: Arc<dyn PutIfAbsentArbiter>) -> Self {
         Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.clone_inner() }) }
     }
 
@@ -192,7 +192,7 @@ impl Bucket {
     }
 
     /// Caches what [`get_immutable_ranges`](Self::get_immutable_ranges) reads on a local disk.
-    pub fn with_local_cache(self, cache: LocalCache) -> Self {
+    pub fn with_local_cache(self, cache: ObjectDiskCache) -> Self {
         Self { inner: Arc::new(Inner { local_cache: Some(cache), ..self.clone_inner() }) }
     }
 
@@ -219,12 +219,12 @@ impl Bucket {
     }
 
     /// Marks the store as one that keeps deleted objects for some time, as Google Cloud Storage does.
-    pub fn with_soft_delete(self) -> Self {
+    pub fn mark_as_keeping_deleted_objects(self) -> Self {
         Self { inner: Arc::new(Inner { has_soft_delete: true, ..self.clone_inner() }) }
     }
 
     /// Returns a notice for users who need data to be deleted for good, if the store keeps deleted objects for some time.
-    pub fn soft_delete_notice(&self) -> Option<&'static str> {
+    pub fn notice_if_deleted_objects_are_kept(&self) -> Option<&'static str> {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
     }
 
@@ -240,17 +240,21 @@ impl Bucket {
     }
 
     /// Returns how much free space the disk has. A bucket that is not a folder always has enough.
-    pub fn free_space(&self) -> FreeSpaceLevel {
+    pub fn free_disk_space_level(&self) -> FreeSpaceLevel {
         self.inner.disk.as_ref().map_or(FreeSpaceLevel::Enough, |disk| disk.free_space(&self.inner.clock))
     }
 
     /// Fails if the disk has only its reserve left (`storage.filesystem.reserve-bytes`). That space is kept for flushes, deletes and
     /// commits. Call this before accepting new data.
     pub fn check_free_space(&self) -> Result<(), StorageError> {
-        if self.free_space() == FreeSpaceLevel::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
+        if self.free_disk_space_level() == FreeSpaceLevel::Reserve {
+            Err(StorageError::OnlyReserveLeft)
+        } else {
+            Ok(())
+        }
     }
 
-    pub(crate) fn arbiter(&self) -> Option<Arc<dyn CreateArbiter>> {
+    pub(crate) fn arbiter(&self) -> Option<Arc<dyn PutIfAbsentArbiter>> {
         self.inner.arbiter.clone()
     }
 
@@ -318,7 +322,7 @@ impl Bucket {
     }
 
     /// Evicts an object from the local cache, after the caller found its bytes to be wrong. Returns false if there is no local cache.
-    pub async fn forget_cached(&self, key: &str, object_bytes: u64) -> bool {
+    pub async fn evict_from_local_cache_if_enabled(&self, key: &str, object_bytes: u64) -> bool {
         let Some(cache) = &self.inner.local_cache else { return false };
         cache.forget(key, object_bytes).await;
         true
@@ -355,7 +359,7 @@ impl Bucket {
 
     /// Returns the size and modification time of an object, or `None` if it does not exist. This is one cheap request: a stat or a HEAD.
     #[boxed]
-    pub async fn head(&self, key: &str) -> Result<Option<ObjectEntry>, StorageError> {
+    pub async fn get_object_metadata(&self, key: &str) -> Result<Option<StoredObjectMetadata>, StorageError> {
         let path = self.path("head", key)?;
         match self.request("head", key, 0, || self.inner.store.head(&path)).await {
             Ok(meta) => Ok(Some(self.entry(meta))),
@@ -453,13 +457,17 @@ impl Bucket {
     }
 
     /// Lists all objects below `prefix`, sorted by key. The prefix is a folder that ends in `/`, or empty for the whole bucket.
-    pub async fn list(&self, prefix: &str) -> Result<Vec<ObjectEntry>, StorageError> {
+    pub async fn list(&self, prefix: &str) -> Result<Vec<StoredObjectMetadata>, StorageError> {
         self.list_after(prefix, None).await
     }
 
     /// Like [`list`](Self::list), but leaves out the keys up to and including `after`. A remote store then sends only the remaining pages.
     #[boxed]
-    pub async fn list_after(&self, prefix: &str, after: Option<&str>) -> Result<Vec<ObjectEntry>, StorageError> {
+    pub async fn list_after(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> Result<Vec<StoredObjectMetadata>, StorageError> {
         let path = self.path("list", prefix.trim_end_matches('/'))?;
         let offset = after.map(|key| self.path("list", key)).transpose()?;
         let list = || async {
@@ -476,7 +484,7 @@ impl Bucket {
             );
             return Err(StorageError::Unusable { reason });
         }
-        let mut entries: Vec<ObjectEntry> = found.into_iter().map(|meta| self.entry(meta)).collect();
+        let mut entries: Vec<StoredObjectMetadata> = found.into_iter().map(|meta| self.entry(meta)).collect();
         // Filter the keys again, because some stores ignore the offset.
         entries.retain(|entry| after.is_none_or(|after| entry.key.as_str() > after));
         entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
@@ -503,10 +511,10 @@ impl Bucket {
         })
     }
 
-    fn entry(&self, meta: ObjectMeta) -> ObjectEntry {
+    fn entry(&self, meta: ObjectMeta) -> StoredObjectMetadata {
         let full: &str = meta.location.as_ref();
         let key = full.strip_prefix(self.inner.prefix.as_str()).unwrap_or(full).to_owned();
-        ObjectEntry { key, bytes: meta.size, last_modified_ms: meta.last_modified.timestamp_millis() }
+        StoredObjectMetadata { key, bytes: meta.size, last_modified_ms: meta.last_modified.timestamp_millis() }
     }
 
     /// Returns the number of bytes that this process has written to the bucket.

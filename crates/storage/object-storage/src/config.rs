@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use flamelake_config::{ByteSize, KeywordValue, Secret};
+use flamelake_config::{ByteSize, CaseInsensitiveKeyword, Secret};
 
 flamelake_config::section! {
     /// Object storage: where blocks, catalogs and, in a cluster, logs are stored.
     pub struct StorageConfig {
         /// Type of the object store: `filesystem`, `s3`, `gcs`, `azure`, or `in-memory`, whose data is lost when the process ends.
-        "storage.backend" => pub backend: KeywordValue = "filesystem".into(),
+        "storage.backend" => pub backend: CaseInsensitiveKeyword = "filesystem".into(),
         /// Folder of the bucket in which all objects are stored. It can contain letters, digits, `-`, `_`, `.` and `/`. Empty: the root of
         /// the bucket.
         "storage.prefix" => pub prefix: String = String::new(),
@@ -30,7 +30,7 @@ flamelake_config::section! {
             /// Azure Blob Storage.
             pub azure: AzureConfig,
             /// Injected faults, for tests.
-            pub testing: TestingConfig,
+            pub testing: StorageFaultInjectionConfig,
         }
     }
 }
@@ -68,7 +68,7 @@ flamelake_config::section! {
         /// custom endpoint accepts. The path is always used with an IP address, and on AWS for a bucket name with dots.
         "storage.s3.force-path-style" => pub force_path_style: bool = false,
         /// Server-side encryption to request: `SSE-S3` or `SSE-KMS`. Empty: the default of the bucket.
-        "storage.s3.sse.type" => pub sse_type: KeywordValue = KeywordValue::default(),
+        "storage.s3.sse.type" => pub sse_type: CaseInsensitiveKeyword = CaseInsensitiveKeyword::default(),
         /// ID of the key for `SSE-KMS`. Empty: the default key.
         "storage.s3.sse.kms-key-id" => pub sse_kms_key_id: String = String::new(),
     }
@@ -102,7 +102,7 @@ flamelake_config::section! {
 
 flamelake_config::section! {
     /// Testing: deliberate faults for the tests of Flamelake itself. Never use them with data that you need.
-    pub struct TestingConfig {
+    pub struct StorageFaultInjectionConfig {
         /// Rules of the form `<operation> <key> <fault> [<when>]`, separated by `;`, for example `put block.json abort-after nth:3; any
         /// tenants/ fail chance:10; any * delay:50ms`. `crates/storage/object-storage/src/faulty/schedule.rs` lists all words. Empty: no faults.
         "testing.storage-faults" => pub storage_faults: String = String::new(),

@@ -120,13 +120,13 @@ impl StorageFaults {
     }
 
     /// Injects the fault into the next `times` operations of this kind.
-    pub fn inject_next(&self, operation: StorageOperation, times: usize, fault: StorageFault) {
-        self.inject_for_keys(operation, "", 0, times, fault);
+    pub fn inject_into_next_requests(&self, operation: StorageOperation, times: usize, fault: StorageFault) {
+        self.inject_into_requests_for_matching_keys(operation, "", 0, times, fault);
     }
 
     /// Injects the fault into `faulty_requests` operations of this kind on keys that contain `key_part`, after skipping the first
     /// `skipped_requests`.
-    pub fn inject_for_keys(
+    pub fn inject_into_requests_for_matching_keys(
         &self,
         operation: StorageOperation,
         key_part: &str,

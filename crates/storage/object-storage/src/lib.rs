@@ -1,7 +1,7 @@
 //! The bucket, which holds all durable data: backends, retries, metrics, the startup probe, fault injection, and a
 //! conformance suite.
 //!
-//! The crate handles only keys and bytes, and small [`NumberedDocument`]s. It has no code for blocks, logs or catalogs.
+//! The crate handles only keys and bytes, and small [`VersionedTenantDocument`]s. It has no code for blocks, logs or catalogs.
 //! Those rely on two properties of a store, which [`Bucket::probe_put_if_absent`] checks at startup:
 //!
 //! - If several writers create the same key, exactly one wins.
@@ -28,15 +28,15 @@ pub mod faulty;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
-pub use bucket::arbiter::{ArbiterError, CreateArbiter};
-pub use bucket::local_cache::{LocalCache, LocalCacheConfig};
+pub use bucket::arbiter::{PutIfAbsentArbiter, PutIfAbsentArbiterError};
+pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
 pub use bucket::upload::ObjectUpload;
-pub use bucket::{Bucket, BucketDeps, ObjectEntry, PutOutcome};
-pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, TestingConfig};
+pub use bucket::{Bucket, BucketClockAndMetricsRegistry, PutOutcome, StoredObjectMetadata};
+pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, StorageFaultInjectionConfig};
 pub use disk::FreeSpaceLevel;
 pub use error::StorageError;
 pub use leftovers::remove_unfinished_files;
-pub use numbered::{DocumentStateId, NumberedDocument};
-pub use probe::{StoreFeatureCheck, VERSIONING_WARNING};
+pub use numbered::{DocumentVersionId, VersionedTenantDocument};
+pub use probe::{BUCKET_VERSIONING_WARNING, StoreFeatureCheck};
 pub use retry::RetryPolicy;
 pub use store_time::StoreClockEstimate;

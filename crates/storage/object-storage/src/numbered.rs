@@ -11,7 +11,7 @@ use flamelake_runtime::clock::SharedClock;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{Bucket, ObjectEntry, StorageError};
+use crate::{Bucket, StorageError, StoredObjectMetadata};
 
 const FORMAT: u32 = 1;
 /// Maximum number of attempts to read or change a document while other writers change it too.
@@ -45,7 +45,7 @@ struct StoredState<T> {
 
 /// Identifies one version of a document. The default value means that no version exists yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct DocumentStateId {
+pub struct DocumentVersionId {
     /// The version's sequence number, starting at 1. The number 0 means that no version exists yet.
     pub number: u64,
     writer: String,
@@ -54,7 +54,7 @@ pub struct DocumentStateId {
 /// Reads and changes a small JSON document that each tenant has, such as its settings. Each change writes a new numbered version, and is
 /// retried if another writer was faster.
 #[derive(Debug)]
-pub struct NumberedDocument<T> {
+pub struct VersionedTenantDocument<T> {
     bucket: Bucket,
     clock: SharedClock,
     /// The document's folder, relative to the tenant's folder.
@@ -66,7 +66,7 @@ pub struct NumberedDocument<T> {
     content: PhantomData<fn() -> T>,
 }
 
-impl<T> Clone for NumberedDocument<T> {
+impl<T> Clone for VersionedTenantDocument<T> {
     fn clone(&self) -> Self {
         let Self { bucket, clock, folder, root, what, content } = self;
         let bucket = bucket.clone();
@@ -75,7 +75,7 @@ impl<T> Clone for NumberedDocument<T> {
     }
 }
 
-impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
+impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     /// How long after a read [`has_newer_version`](Self::has_newer_version) reliably detects changes to the document. After that time, read
     /// the document's newest version again.
     pub const CHANGE_DETECTION_WINDOW: Duration = Duration::from_secs(KEEP.as_secs() / 2);
@@ -89,7 +89,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// Stores the document in the folder `folder_path` instead of the tenant's folder, so that it survives the removal of the
     /// tenant. The result must be used for only one tenant.
     #[must_use]
-    pub fn in_folder(self, folder_path: String) -> Self {
+    pub fn with_storage_folder(self, folder_path: String) -> Self {
         Self { root: Some(folder_path), ..self }
     }
 
@@ -99,12 +99,12 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     }
 
     /// Returns the id and the content of the document's newest version, or `None` if it has never been written.
-    pub async fn read_newest(&self, tenant: &TenantId) -> Result<Option<(DocumentStateId, T)>, StatusError> {
+    pub async fn read_newest(&self, tenant: &TenantId) -> Result<Option<(DocumentVersionId, T)>, StatusError> {
         for _ in 0..ATTEMPTS_MAX {
             let Some((number, _)) = self.list(tenant).await?.pop() else { return Ok(None) };
             // If the listed version was deleted before it could be read, a newer one exists, so list again.
             if let Some(state) = self.read(&self.key(tenant, number)).await? {
-                return Ok(Some((DocumentStateId { number, writer: state.writer }, state.content)));
+                return Ok(Some((DocumentVersionId { number, writer: state.writer }, state.content)));
             }
         }
         Err(StatusError::unavailable(format!(
@@ -116,9 +116,9 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// Whether the document has a newer version than `version`. This is one small request.
     ///
     /// Old versions are deleted, so the answer is reliable only within [`Self::CHANGE_DETECTION_WINDOW`] after `version` was known to be the newest.
-    pub async fn has_newer_version(&self, tenant: &TenantId, version: &DocumentStateId) -> Result<bool, StatusError> {
-        let next = self.bucket.head(&self.key(tenant, version.number.saturating_add(1))).await;
-        Ok(next.map_err(|error| StatusError::from_coded(&error))?.is_some())
+    pub async fn has_newer_version(&self, tenant: &TenantId, version: &DocumentVersionId) -> Result<bool, StatusError> {
+        let next = self.bucket.get_object_metadata(&self.key(tenant, version.number.saturating_add(1))).await;
+        Ok(next.map_err(|error| StatusError::from_error_with_code(&error))?.is_some())
     }
 
     /// Like [`Self::update`], but `change` edits the content in place, and the result is always written.
@@ -160,18 +160,21 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// version may or may not have been written.
     pub async fn write_next_version(
         &self,
-        previous_version: &DocumentStateId,
+        previous_version: &DocumentVersionId,
         tenant: &TenantId,
         content: &T,
-    ) -> Result<Option<DocumentStateId>, StatusError> {
-        let own = DocumentStateId {
+    ) -> Result<Option<DocumentVersionId>, StatusError> {
+        let own = DocumentVersionId {
             number: previous_version.number.saturating_add(1),
             writer: format!("{:032x}", self.clock.random()),
         };
         let state = NewState { format: FORMAT, writer: &own.writer, previous: &previous_version.writer, content };
         let bytes = serde_json::to_vec(&state).map_err(|error| StatusError::internal(error.to_string()))?;
         let key = self.key(tenant, own.number);
-        self.bucket.put_if_absent(&key, bytes.into()).await.map_err(|error| StatusError::from_coded(&error))?;
+        self.bucket
+            .put_if_absent(&key, bytes.into())
+            .await
+            .map_err(|error| StatusError::from_error_with_code(&error))?;
         // Read the object back to see who wrote it. The put's result is not reliable: if its response was lost, the retry reports that the
         // object already exists.
         if self.read(&key).await?.is_none_or(|state| state.writer != own.writer) {
@@ -182,7 +185,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     }
 
     /// Checks that readers will see the version `own` that was just written, and deletes old versions of the document.
-    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &DocumentStateId) -> Result<(), StatusError> {
+    async fn confirm_and_sweep(&self, tenant: &TenantId, own: &DocumentVersionId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
         // If later versions of the document exist, this write may have been so slow that it reused the number of an old, deleted version.
         // The write has succeeded only if the next version names it as its predecessor.
@@ -197,7 +200,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
             }
         }
         let before_ms = self.clock.unix_nanos() / 1_000_000 - KEEP.as_millis() as i64;
-        let is_old = |(number, entry): &(u64, ObjectEntry)| *number < own.number && entry.last_modified_ms < before_ms;
+        let is_old =
+            |(number, entry): &(u64, StoredObjectMetadata)| *number < own.number && entry.last_modified_ms < before_ms;
         // Delete a version only if the version that replaced it is old enough. Its own age does not matter, because readers may have relied
         // on it until it was replaced.
         let replaced = listed.windows(2).filter(|pair| is_old(&pair[1]));
@@ -210,10 +214,11 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     }
 
     /// Lists the stored versions of the document, sorted by number.
-    async fn list(&self, tenant: &TenantId) -> Result<Vec<(u64, ObjectEntry)>, StatusError> {
+    async fn list(&self, tenant: &TenantId) -> Result<Vec<(u64, StoredObjectMetadata)>, StatusError> {
         let folder = self.folder(tenant);
-        let entries = self.bucket.list(&folder).await.map_err(|error| StatusError::from_coded(&error))?;
-        let number = |entry: &ObjectEntry| entry.key.strip_prefix(&folder)?.strip_suffix(".json")?.parse().ok();
+        let entries = self.bucket.list(&folder).await.map_err(|error| StatusError::from_error_with_code(&error))?;
+        let number =
+            |entry: &StoredObjectMetadata| entry.key.strip_prefix(&folder)?.strip_suffix(".json")?.parse().ok();
         let mut listed: Vec<_> = entries.into_iter().filter_map(|entry| Some((number(&entry)?, entry))).collect();
         listed.sort_unstable_by_key(|(number, _)| *number);
         Ok(listed)
@@ -224,7 +229,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         let bytes = match self.bucket.get(key).await {
             Ok(bytes) => bytes,
             Err(StorageError::NotFound { .. }) => return Ok(None),
-            Err(error) => return Err(StatusError::from_coded(&error)),
+            Err(error) => return Err(StatusError::from_error_with_code(&error)),
         };
         let damaged = |why: String| StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"));
         let state: StoredState<T> = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;

@@ -64,7 +64,7 @@ impl Bucket {
     /// If `should_check_versioning` is true, it also reports whether the bucket keeps old versions of objects. Set it only for stores in
     /// which a version id implies that, such as S3 and Azure.
     #[boxed]
-    pub async fn check_features(&self, should_check_versioning: bool) -> Vec<StoreFeatureCheck> {
+    pub async fn check_required_store_features(&self, should_check_versioning: bool) -> Vec<StoreFeatureCheck> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
         let finding = |what, outcome: Result<String, StorageError>| StoreFeatureCheck {
@@ -81,8 +81,8 @@ impl Bucket {
         if should_check_versioning {
             findings.push(finding(
                 "old versions",
-                bucket.keeps_versions().await.map(|keeps| match keeps {
-                    true => VERSIONING_WARNING.to_owned(),
+                bucket.keeps_old_object_versions().await.map(|keeps| match keeps {
+                    true => BUCKET_VERSIONING_WARNING.to_owned(),
                     false => "not kept".to_owned(),
                 }),
             ));
@@ -108,7 +108,8 @@ impl Bucket {
     }
 
     async fn probe_deletes(&self, folder: &str) -> Result<String, StorageError> {
-        let keys = |entries: Vec<crate::ObjectEntry>| entries.into_iter().map(|entry| entry.key).collect::<Vec<_>>();
+        let keys =
+            |entries: Vec<crate::StoredObjectMetadata>| entries.into_iter().map(|entry| entry.key).collect::<Vec<_>>();
         let listed = keys(self.list(&format!("{folder}/")).await?);
         self.delete_all(&listed).await?;
         let left = keys(self.list(&format!("{folder}/")).await?);
@@ -121,7 +122,7 @@ impl Bucket {
     /// Whether the bucket keeps old versions, in which case it needs a lifecycle rule. The result is meaningless on Google Cloud Storage,
     /// which gives every object a version.
     #[boxed]
-    pub async fn keeps_versions(&self) -> Result<bool, StorageError> {
+    pub async fn keeps_old_object_versions(&self) -> Result<bool, StorageError> {
         let key = format!("probe/{:032x}/version", rand::random::<u128>());
         self.put(&key, Bytes::new()).await?;
         // Take the version id from a read, not from the put. Cloudflare R2 has no versioning, but still reports a version id for a put.
@@ -183,7 +184,7 @@ fn names_in(folder: &str) -> Vec<String> {
 }
 
 /// The warning for a bucket that keeps old versions.
-pub const VERSIONING_WARNING: &str = "the bucket keeps old versions: without the lifecycle rules of docs/operations/storage.md, everything that is \
+pub const BUCKET_VERSIONING_WARNING: &str = "the bucket keeps old versions: without the lifecycle rules of docs/operations/storage.md, everything that is \
     deleted is still stored and billed, and listings get slower until ingesters cannot start";
 
 fn refuse(fault: &str) -> Result<(), StorageError> {

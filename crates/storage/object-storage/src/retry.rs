@@ -46,7 +46,7 @@ impl RetryPolicy {
 
     /// Returns the backoff, with jitter, after the given attempt. Attempts are counted from 1.
     pub(crate) fn pause(&self, attempt: u32, clock: &SharedClock) -> Duration {
-        let full = Backoff::new(self.backoff, self.backoff_max).pause_after(attempt.saturating_sub(1));
+        let full = Backoff::new(self.backoff, self.backoff_max).pause_after_retries(attempt.saturating_sub(1));
         full.mul_f64(0.5 + jitter(clock) / 2.0)
     }
 

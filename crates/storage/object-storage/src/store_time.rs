@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_runtime::clock::SharedClock;
 
-use crate::ObjectEntry;
+use crate::StoredObjectMetadata;
 
 /// Estimates the current time of the object store's clock, without ever overestimating it. The estimate is the timestamp of a listed
 /// object, plus the monotonic time that has passed after the listing.
@@ -27,14 +27,14 @@ impl StoreClockEstimate {
     }
 
     /// Improves the estimate of the store's clock from the timestamps in a listing that has just returned.
-    pub fn observe_listing(&self, entries: &[ObjectEntry]) {
+    pub fn observe_listing(&self, entries: &[StoredObjectMetadata]) {
         if let Some(newest_ms) = entries.iter().map(|entry| entry.last_modified_ms).max() {
             self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
         }
     }
 
     /// Whether the object was last modified at least `min_age` ago, according to both the store's clock and the local wall clock.
-    pub fn is_object_older_than(&self, entry: &ObjectEntry, min_age: Duration) -> bool {
+    pub fn is_object_older_than(&self, entry: &StoredObjectMetadata, min_age: Duration) -> bool {
         let store_ms = self.origin_ms.load(Ordering::Relaxed).saturating_add(millis(self.clock.monotonic()));
         let now_ms = store_ms.min(self.clock.unix_nanos() / 1_000_000);
         now_ms.saturating_sub(entry.last_modified_ms) >= millis(min_age)
@@ -53,8 +53,8 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3600);
 
-    fn written_at(hours: u32) -> ObjectEntry {
-        ObjectEntry { key: "a".to_owned(), bytes: 1, last_modified_ms: millis(hours * HOUR) }
+    fn written_at(hours: u32) -> StoredObjectMetadata {
+        StoredObjectMetadata { key: "a".to_owned(), bytes: 1, last_modified_ms: millis(hours * HOUR) }
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod overwriting;
 use bytes::Bytes;
 use futures::future::join_all;
 
-pub use overwriting::OverwritingStore;
+pub use overwriting::StoreWithoutConditionalCreate;
 
 use crate::{Bucket, PutOutcome, StorageError};
 
@@ -29,8 +29,8 @@ async fn reads_what_was_written(bucket: &Bucket) {
     bucket.put("a/empty", Bytes::new()).await.unwrap();
     assert_eq!(bucket.get("a/one").await.unwrap(), "one");
     assert_eq!(bucket.get("a/empty").await.unwrap(), "");
-    assert_eq!(bucket.head("a/one").await.unwrap().unwrap().bytes, 3);
-    assert_eq!(bucket.head("a/two").await.unwrap(), None);
+    assert_eq!(bucket.get_object_metadata("a/one").await.unwrap().unwrap().bytes, 3);
+    assert_eq!(bucket.get_object_metadata("a/two").await.unwrap(), None);
     assert!(matches!(bucket.get("a/two").await, Err(StorageError::NotFound { key }) if key == "a/two"));
     assert!(bucket.put("a/../b", Bytes::new()).await.is_err(), "no way up");
 }
@@ -61,7 +61,7 @@ async fn deletes(bucket: &Bucket) {
     bucket.put("d/1", Bytes::new()).await.unwrap();
     bucket.delete("d/1").await.unwrap();
     bucket.delete("d/1").await.unwrap();
-    assert_eq!(bucket.head("d/1").await.unwrap(), None);
+    assert_eq!(bucket.get_object_metadata("d/1").await.unwrap(), None);
     assert_eq!(bucket.put_if_absent("d/1", Bytes::new()).await.unwrap(), PutOutcome::Created);
     bucket.delete_all(&["d/1".to_owned(), "d/2".to_owned()]).await.unwrap();
     assert!(bucket.list("d/").await.unwrap().is_empty());
@@ -101,7 +101,7 @@ async fn takes_parts(bucket: &Bucket) {
     let mut upload = bucket.start_upload("parts/2").await.unwrap();
     upload.write(part(4, 5 << 20)).await.unwrap();
     upload.abort().await.unwrap();
-    assert_eq!(bucket.head("parts/2").await.unwrap(), None);
+    assert_eq!(bucket.get_object_metadata("parts/2").await.unwrap(), None);
     let keys: Vec<String> = bucket.list("parts/").await.unwrap().into_iter().map(|entry| entry.key).collect();
     assert_eq!(keys, ["parts/1"]);
 }

@@ -12,8 +12,10 @@ use std::time::{Duration, Instant};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_model::query::{
+    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
+};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -21,7 +23,7 @@ use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, Times
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -36,24 +38,24 @@ const RUNS: usize = 5;
 /// Builds a block of one service. Most of its stacks also occur in the other blocks.
 fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     let mut random = StdRng::seed_from_u64(number);
-    let mut frame = FrameBuilder::cpu("bench");
+    let mut frame = ProfileFrameBuilder::cpu("bench");
     let mut names = StdRng::seed_from_u64(0);
     for stack in 0..STACKS {
         let own = if stack % 20 == 0 { number } else { 0 };
         let frames: Vec<String> =
             (0..20).map(|level| format!("F{}", level * 9 + names.random_range(0..4_u32))).collect();
-        frame = frame.stack(&format!("{};leaf{own}_{stack}", frames.join(";")), &[1]);
+        frame = frame.add_sample(&format!("{};leaf{own}_{stack}", frames.join(";")), &[1]);
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame.build(), &mut stacks);
+    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();
     let ulid = Ulid(u128::from(number));
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
+    let identity = BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
     let block = write_block(identity, std::iter::once(rows)).expect("rows are valid");
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
@@ -88,7 +90,7 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
 fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let query = PartialQuery::Tree {
-        selection: Selection {
+        selection: ProfileSelectionCriteria {
             profile_type: Some(ProfileType::parse(CPU).expect("a literal")),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(15_000 * PROFILES as i64)).expect("a literal"),
@@ -117,10 +119,10 @@ fn main() {
 /// Runs the query once. Returns the time for reading, for encoding and decoding, and for merging.
 fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[BlockReader]) -> [Duration; 3] {
     let started = Instant::now();
-    let answers: Vec<PartialAnswer> =
+    let answers: Vec<PartialResultWithStats> =
         blocks.iter().map(|block| runtime.block_on(execute(block, query)).expect("an answer")).collect();
     let read = Instant::now();
-    let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
+    let travelled: Vec<PartialResultWithStats> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
     let mut merger = PartialAnswerMerger::new(query, u64::MAX);
     travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
@@ -128,8 +130,8 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[B
     [read - started, arrived - read, arrived.elapsed()]
 }
 
-fn round_trip(answer: PartialAnswer) -> PartialAnswer {
+fn round_trip(answer: PartialResultWithStats) -> PartialResultWithStats {
     let PartialResult::Tree(tree) = answer.result else { return answer };
     let tree = Tree::decode(&tree.encode()).expect("the tree was just encoded");
-    PartialAnswer { result: PartialResult::Tree(tree), ..answer }
+    PartialResultWithStats { result: PartialResult::Tree(tree), ..answer }
 }

@@ -9,9 +9,10 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
+use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesQuery, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionSelector, FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria, SampleFilter,
+    TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
@@ -19,7 +20,7 @@ use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, Times
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -32,22 +33,22 @@ const SAMPLES: usize = 40;
 /// Builds a block with `factor` times the base number of profiles. The number of series and stacks stays the same.
 fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     let mut random = StdRng::seed_from_u64(1);
-    let mut frame = FrameBuilder::cpu("bench");
+    let mut frame = ProfileFrameBuilder::cpu("bench");
     for number in 0..2_000 {
         let stack: Vec<String> =
             (0..20).map(|level| format!("F{}", level * 9 + random.random_range(0..4_u32))).collect();
-        frame = frame.stack(&format!("{};leaf{number}", stack.join(";")), &[1]);
+        frame = frame.add_sample(&format!("{};leaf{number}", stack.join(";")), &[1]);
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame.build(), &mut stacks);
+    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, PROFILES * factor, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();
     let ulid = Ulid(1);
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
+    let identity = BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
     let block = write_block(identity, std::iter::once(rows)).expect("rows are valid");
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
@@ -79,8 +80,8 @@ fn series(pod: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> S
     rows
 }
 
-fn selection() -> Selection {
-    Selection {
+fn selection() -> ProfileSelectionCriteria {
+    ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse(CPU).expect("a literal")),
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(15_000 * 2 * PROFILES as i64)).expect("a literal"),

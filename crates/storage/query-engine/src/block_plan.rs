@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_block::reader::{
-    BlockReader, READ_AHEAD_BYTES_MAX, ReadAheadGuard, ReadRequirements, SampleFetchPlan, SampleReadMode,
+    BlockReader, PartitionDataToRead, READ_AHEAD_BYTES_MAX, ReadAheadGuard, SampleFetchPlan, SampleReadMode,
 };
 use flamelake_block::sums::UsablePrecomputedSums;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_runtime::boxed;
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
 use futures::FutureExt as _;
 
@@ -23,7 +23,7 @@ use crate::id_filter::ID_COLUMNS;
 use crate::labels::needs_series;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, reads_rollups, select_series};
-use crate::{PartitionInfo, ProfileSource, SourceError};
+use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
 const ROW_WORK: u64 = 16;
@@ -33,7 +33,7 @@ const ROW_WORK: u64 = 16;
 pub struct BlockReadPlan {
     /// The numbers of the partitions that may contain matching rows, in ascending order.
     parts: Vec<u16>,
-    needs: ReadRequirements,
+    needs: PartitionDataToRead,
     /// Keeps the block's prefetched tables of series, profiles and precomputed sums in memory. It is set if planning had to read the
     /// series' labels to find the matching partitions.
     index: Option<ReadAheadGuard>,
@@ -50,7 +50,7 @@ impl BlockReadPlan {
         reader: &BlockReader,
         source: &dyn ProfileSource,
         query: &PartialQuery,
-    ) -> Result<Option<Self>, SourceError> {
+    ) -> Result<Option<Self>, ProfileSourceError> {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let mut admitted = source.partitions();
         admitted.retain(|partition| filter.may_match_partition(partition));
@@ -58,14 +58,14 @@ impl BlockReadPlan {
         // addresses that have no function name. Other queries need it if uploaded debug information resolves addresses to names.
         let lists_addresses = needs.functions && admitted.iter().any(|it| !it.native_build_ids.is_empty());
         if lists_addresses || (has_symbols(needs) && has_uploaded_names(source, &admitted).await?) {
-            needs.symbols = Some(SymbolDetail::Locations);
+            needs.symbols = Some(SymbolDetailLevel::Locations);
         }
         // Partition numbers in a block have 16 bits.
         let mut parts: Vec<u16> = admitted.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         let mut index = None;
-        if !filter.selects_only_by_service() && needs != ReadRequirements::default() {
-            index = Some(reader.read_index_ahead(&parts, needs).boxed().await?);
-            let selected = select_series(&PartitionSubset::new(reader, &parts), &filter).await?;
+        if !filter.selects_only_by_service() && needs != PartitionDataToRead::default() {
+            index = Some(reader.prefetch_series_and_profile_index(&parts, needs).boxed().await?);
+            let selected = select_series(&BlockViewOfSelectedPartitions::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         }
         Ok(Some(Self { parts, needs, index }))
@@ -91,8 +91,8 @@ impl BlockReadPlan {
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
-    pub fn split_into_prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
-        Ok(reader.split_for_read_ahead(&self.parts, self.needs)?)
+    pub fn split_into_prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, ProfileSourceError> {
+        Ok(reader.group_partitions_for_read_ahead(&self.parts, self.needs)?)
     }
 
     /// Prefetches the tables that the query needs from the partitions `partition_numbers`, and their samples if possible. The fetched bytes
@@ -101,25 +101,31 @@ impl BlockReadPlan {
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     #[boxed]
-    pub async fn read_ahead(
+    pub async fn prefetch_tables_and_samples(
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
         partition_numbers: &[u16],
-    ) -> Result<([ReadAheadGuard; 2], SampleFetchPlan), SourceError> {
-        let tables = async { Ok::<_, SourceError>(reader.read_ahead(partition_numbers, self.needs).boxed().await?) };
-        if self.index.is_none() && !reader.is_index_cached(partition_numbers) {
+    ) -> Result<([ReadAheadGuard; 2], SampleFetchPlan), ProfileSourceError> {
+        let tables =
+            async { Ok::<_, ProfileSourceError>(reader.read_ahead(partition_numbers, self.needs).boxed().await?) };
+        if self.index.is_none() && !reader.is_series_and_profile_index_cached(partition_numbers) {
             return Ok(([tables.await?, ReadAheadGuard::default()], SampleFetchPlan::default()));
         }
         // The table of profiles says where each profile's samples are stored. It is available now, so the byte ranges of the samples can be
         // computed. If the samples are too large to prefetch, the caller fetches them in several steps.
         let samples = async {
             let plan = self.locate_samples(reader, query, partition_numbers).await?;
-            let fits =
-                plan.leading_partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
-                    == partition_numbers;
-            let ahead =
-                if fits { plan.fetch(reader, partition_numbers).boxed().await? } else { ReadAheadGuard::default() };
+            let fits = plan
+                .first_partitions_within_byte_limit(reader, partition_numbers, READ_AHEAD_BYTES_MAX)
+                .boxed()
+                .await?
+                == partition_numbers;
+            let ahead = if fits {
+                plan.fetch_uncached_samples(reader, partition_numbers).boxed().await?
+            } else {
+                ReadAheadGuard::default()
+            };
             Ok((ahead, plan))
         };
         let (tables, (samples, plan)) = futures::try_join!(tables, samples)?;
@@ -136,7 +142,7 @@ impl BlockReadPlan {
         reader: &BlockReader,
         query: &PartialQuery,
         partition_numbers: &[u16],
-    ) -> Result<SampleFetchPlan, SourceError> {
+    ) -> Result<SampleFetchPlan, ProfileSourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
             return Ok(SampleFetchPlan::default());
         };
@@ -145,7 +151,7 @@ impl BlockReadPlan {
         if sums.is_none() && !reader.needs_uncached_samples(partition_numbers, samples)? {
             return Ok(SampleFetchPlan::default());
         }
-        let selected = select_series(&PartitionSubset::new(reader, partition_numbers), &filter).await?;
+        let selected = select_series(&BlockViewOfSelectedPartitions::new(reader, partition_numbers), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
         if let Some(UsablePrecomputedSums::Stacks(cells)) = sums {
@@ -156,15 +162,18 @@ impl BlockReadPlan {
 }
 
 /// Whether the answer to a query can depend on the names of functions.
-pub fn reads_symbols(query: &PartialQuery) -> bool {
+pub fn query_needs_symbols(query: &PartialQuery) -> bool {
     needs(query).is_some_and(|(needs, _)| has_symbols(needs))
 }
 
-fn has_symbols(needs: ReadRequirements) -> bool {
+fn has_symbols(needs: PartitionDataToRead) -> bool {
     needs.symbols.is_some() || needs.functions
 }
 
-async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionInfo]) -> Result<bool, SourceError> {
+async fn has_uploaded_names(
+    source: &dyn ProfileSource,
+    partitions: &[PartitionInfo],
+) -> Result<bool, ProfileSourceError> {
     for partition in partitions.iter().filter(|partition| !partition.native_build_ids.is_empty()) {
         if source.debug_info_version(partition.part).await?.is_some() {
             return Ok(true);
@@ -175,66 +184,71 @@ async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionI
 
 /// Returns which tables of a block the query reads, and the filter that selects its series. Returns `None` if the block's metadata
 /// (`block.json`) is enough to answer the query.
-fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
+fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)> {
     // A query with a stack filter also needs the table of code locations. The filter can match source files and binaries, and the tree of
     // functions has only function names.
     let functions =
-        Some(if query.stack_filter().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
+        Some(if query.stack_filter().is_some() { SymbolDetailLevel::Locations } else { SymbolDetailLevel::Functions });
     let needs = match query {
         PartialQuery::TimeSpan(_) => return None,
         PartialQuery::LabelNames(selection)
         | PartialQuery::LabelValues { selection, .. }
         | PartialQuery::Series { selection, .. } => {
             let filter = SeriesFilter::for_labels(query, selection);
-            return needs_series(query).then(|| (ReadRequirements::default(), filter));
+            return needs_series(query).then(|| (PartitionDataToRead::default(), filter));
         }
         PartialQuery::Functions(index_query) => {
-            let needs = ReadRequirements { functions: true, ..ReadRequirements::default() };
+            let needs = PartitionDataToRead { functions: true, ..PartitionDataToRead::default() };
             return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
         PartialQuery::Tree { filter, .. }
         | PartialQuery::TreeSet { filter, .. }
-        | PartialQuery::FunctionSums { filter, .. } => ReadRequirements {
+        | PartialQuery::FunctionSums { filter, .. } => PartitionDataToRead {
             profiles: true,
             symbols: functions,
             samples: Some(samples(filter)),
-            ..ReadRequirements::default()
+            ..PartitionDataToRead::default()
         },
         PartialQuery::Pprof { filter, .. } => {
-            let symbols = Some(SymbolDetail::Locations);
-            ReadRequirements { profiles: true, symbols, samples: Some(samples(filter)), ..ReadRequirements::default() }
+            let symbols = Some(SymbolDetailLevel::Locations);
+            PartitionDataToRead {
+                profiles: true,
+                symbols,
+                samples: Some(samples(filter)),
+                ..PartitionDataToRead::default()
+            }
         }
-        PartialQuery::Coverage(_) => ReadRequirements { profiles: true, ..ReadRequirements::default() },
+        PartialQuery::Coverage(_) => PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() },
         PartialQuery::TimeSeries(series) if !series.filter.drops_stacks() => {
-            ReadRequirements { profiles: true, ..ReadRequirements::default() }
+            PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() }
         }
         PartialQuery::TimeSeries(_) => {
-            let samples = Some(SampleReadMode::Each(SampleColumns::default()));
-            ReadRequirements { profiles: true, symbols: functions, samples, ..ReadRequirements::default() }
+            let samples = Some(SampleReadMode::Each(OptionalSampleColumnsToRead::default()));
+            PartitionDataToRead { profiles: true, symbols: functions, samples, ..PartitionDataToRead::default() }
         }
         PartialQuery::FunctionSeries(series) => {
             let columns = RowFilter::new(&series.filter).columns();
             let samples = if reads_rollups(series) { SampleReadMode::Summed } else { SampleReadMode::Each(columns) };
-            ReadRequirements {
+            PartitionDataToRead {
                 profiles: true,
                 symbols: functions,
                 samples: Some(samples),
-                ..ReadRequirements::default()
+                ..PartitionDataToRead::default()
             }
         }
         PartialQuery::Heatmap(heatmap) => {
-            let ids = SampleReadMode::Each(SampleColumns { spans: true, traces: true });
-            ReadRequirements {
+            let ids = SampleReadMode::Each(OptionalSampleColumnsToRead { spans: true, traces: true });
+            PartitionDataToRead {
                 profiles: true,
                 samples: (heatmap.kind == HeatmapDotKind::Span).then_some(ids),
-                ..ReadRequirements::default()
+                ..PartitionDataToRead::default()
             }
         }
     };
     let selects_ids = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
     let samples = if selects_ids { Some(SampleReadMode::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
-    Some((ReadRequirements { samples, sums: filter.sums, ..needs }, filter))
+    Some((PartitionDataToRead { samples, sums: filter.sums, ..needs }, filter))
 }
 
 fn samples(filter: &SampleFilter) -> SampleReadMode {
@@ -243,18 +257,21 @@ fn samples(filter: &SampleFilter) -> SampleReadMode {
 }
 
 /// A view of a block that exposes only a subset of the block's partitions.
-pub struct PartitionSubset<'a> {
+pub struct BlockViewOfSelectedPartitions<'a> {
     block: &'a BlockReader,
     parts: &'a [u16],
 }
 
-impl std::fmt::Debug for PartitionSubset<'_> {
+impl std::fmt::Debug for BlockViewOfSelectedPartitions<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PartitionSubset").field("block", &self.source().name()).field("parts", &self.parts).finish()
+        f.debug_struct("BlockViewOfSelectedPartitions")
+            .field("block", &self.source().name())
+            .field("parts", &self.parts)
+            .finish()
     }
 }
 
-impl<'a> PartitionSubset<'a> {
+impl<'a> BlockViewOfSelectedPartitions<'a> {
     /// Creates a view of the partitions `partition_numbers`, which must be in ascending order.
     pub fn new(block: &'a BlockReader, partition_numbers: &'a [u16]) -> Self {
         Self { block, parts: partition_numbers }
@@ -266,7 +283,7 @@ impl<'a> PartitionSubset<'a> {
 }
 
 #[async_trait]
-impl ProfileSource for PartitionSubset<'_> {
+impl ProfileSource for BlockViewOfSelectedPartitions<'_> {
     fn name(&self) -> String {
         self.source().name()
     }
@@ -281,7 +298,7 @@ impl ProfileSource for PartitionSubset<'_> {
         partitions.map(|partition| partition_info(meta.ulid, partition)).collect()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         self.source().series(part).await
     }
 
@@ -292,7 +309,7 @@ impl ProfileSource for PartitionSubset<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source().profiles(part, series, from, to, sink).await
     }
 
@@ -302,9 +319,9 @@ impl ProfileSource for PartitionSubset<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source().samples(part, series, from, to, columns, sink).await
     }
 
@@ -315,11 +332,11 @@ impl ProfileSource for PartitionSubset<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source().summed(part, series, from, to, sink).await
     }
 
-    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         self.source().symbols(part, detail).await
     }
 
@@ -327,7 +344,7 @@ impl ProfileSource for PartitionSubset<'_> {
         &self,
         part: u32,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.source().functions(part, sink).await
     }
 }

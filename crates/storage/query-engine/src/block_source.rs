@@ -5,12 +5,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TimestampNs};
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
 
-use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
+use crate::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 
 #[async_trait]
 impl ProfileSource for BlockReader {
@@ -26,8 +26,8 @@ impl ProfileSource for BlockReader {
         self.meta().partitions.iter().map(|partition| partition_info(self.meta().ulid, partition)).collect()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
-        Ok(Self::series(self, block_part(part)?).await?)
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
+        Ok(Self::read_partition_series(self, block_part(part)?).await?)
     }
 
     async fn profiles(
@@ -37,8 +37,8 @@ impl ProfileSource for BlockReader {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
-        Ok(Self::profiles(self, block_part(part)?, series, from, to, sink).await?)
+    ) -> Result<(), ProfileSourceError> {
+        Ok(Self::read_profile_rows(self, block_part(part)?, series, from, to, sink).await?)
     }
 
     async fn samples(
@@ -47,10 +47,10 @@ impl ProfileSource for BlockReader {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
-        Ok(Self::samples(self, block_part(part)?, series, from, to, columns, sink).await?)
+    ) -> Result<(), ProfileSourceError> {
+        Ok(Self::read_sample_batches(self, block_part(part)?, series, from, to, columns, sink).await?)
     }
 
     async fn summed(
@@ -60,26 +60,26 @@ impl ProfileSource for BlockReader {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         Ok(Self::read_summed_samples(self, block_part(part)?, series, from, to, sink).await?)
     }
 
-    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
-        Ok(Self::symbols(self, block_part(part)?, detail).await?)
+    async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
+        Ok(Self::read_partition_symbols(self, block_part(part)?, detail).await?)
     }
 
     async fn functions(
         &self,
         part: u32,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
-    ) -> Result<(), SourceError> {
-        Ok(Self::functions(self, block_part(part)?, sink).await?)
+    ) -> Result<(), ProfileSourceError> {
+        Ok(Self::read_function_names_and_files(self, block_part(part)?, sink).await?)
     }
 }
 
 /// Converts a partition number to the 16 bits that blocks use (docs/formats/block.md). The engine uses 32 bits, because the data in an
 /// ingester's memory can have more partitions.
-fn block_part(part: u32) -> Result<u16, SourceError> {
+fn block_part(part: u32) -> Result<u16, ProfileSourceError> {
     u16::try_from(part)
         .map_err(|_| StatusError::internal(format!("internal error: a query requested partition {part} of a block, but blocks have only 16-bit partition numbers; please report this")).into())
 }
@@ -96,13 +96,13 @@ pub(crate) fn partition_info(block: Ulid, partition: &PartitionMeta) -> Partitio
     }
 }
 
-impl From<ReadError> for SourceError {
+impl From<ReadError> for ProfileSourceError {
     fn from(error: ReadError) -> Self {
         Self::from(&error)
     }
 }
 
-impl From<&ReadError> for SourceError {
+impl From<&ReadError> for ProfileSourceError {
     /// Classifies a read error. A missing file may have been removed by a compaction, so the query is planned again. A damaged file
     /// excludes its block from the query result. Any other storage error is passed on, and the caller can retry.
     fn from(error: &ReadError) -> Self {
@@ -114,7 +114,7 @@ impl From<&ReadError> for SourceError {
                 Self::Damaged { name: block.to_string(), reason: format!("{file} does not exist"), missing: true }
             }
             ReadError::Storage { source, .. } => {
-                let mut status = StatusError::from_coded(source);
+                let mut status = StatusError::from_error_with_code(source);
                 status.message = format!("{error}: {}", status.message);
                 Self::Status(status)
             }

@@ -2,7 +2,7 @@
 
 use flamelake_model::merge::ResultSizeLimits;
 
-use crate::SourceError;
+use crate::ProfileSourceError;
 
 /// Returns the size limits for query results, scaled to the memory limit of this process.
 pub(crate) fn process_bounds() -> ResultSizeLimits {
@@ -10,32 +10,32 @@ pub(crate) fn process_bounds() -> ResultSizeLimits {
 }
 
 /// Fails if a result has more label names or values than [`ResultSizeLimits::labels`] allows.
-pub(crate) fn check_label_strings(count: usize) -> Result<(), SourceError> {
-    Ok(process_bounds().check_labels(count)?)
+pub(crate) fn check_label_strings(count: usize) -> Result<(), ProfileSourceError> {
+    Ok(process_bounds().check_label_count(count)?)
 }
 
 /// Fails if a result has more label sets than [`ResultSizeLimits::labels`] allows. Sets and values share one limit, because label values are
 /// sometimes read as sets with one label.
-pub(crate) fn check_label_sets(count: usize) -> Result<(), SourceError> {
+pub(crate) fn check_label_sets(count: usize) -> Result<(), ProfileSourceError> {
     check_label_strings(count)
 }
 
 /// Fails if a result has more time series points than [`ResultSizeLimits::points`] allows.
-pub(crate) fn check_points(count: usize) -> Result<(), SourceError> {
-    Ok(process_bounds().check_points(count)?)
+pub(crate) fn check_points(count: usize) -> Result<(), ProfileSourceError> {
+    Ok(process_bounds().check_time_series_point_count(count)?)
 }
 
 /// Fails if a result tracks more profiles as possible exemplars (example profiles for a point) than [`ResultSizeLimits::exemplars`] allows.
-pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), SourceError> {
-    Ok(process_bounds().check_exemplars(count)?)
+pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), ProfileSourceError> {
+    Ok(process_bounds().check_exemplar_candidate_count(count)?)
 }
 
 /// Fails if a result has more per-function points than [`ResultSizeLimits::function_points`] allows.
-pub(crate) fn check_function_points(count: usize) -> Result<(), SourceError> {
-    Ok(process_bounds().check_function_points(count)?)
+pub(crate) fn check_function_points(count: usize) -> Result<(), ProfileSourceError> {
+    Ok(process_bounds().check_function_point_count(count)?)
 }
 
 /// Fails if a heatmap has more dots (one per profile or span) than [`ResultSizeLimits::dots`] allows.
-pub(crate) fn check_dots(count: usize) -> Result<(), SourceError> {
-    Ok(process_bounds().check_dots(count)?)
+pub(crate) fn check_dots(count: usize) -> Result<(), ProfileSourceError> {
+    Ok(process_bounds().check_heatmap_dot_count(count)?)
 }

@@ -10,10 +10,12 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
-use flamelake_block::sums::{PushReadPlan, PushSectionKind, PushSummaryRow, QueryTimeCells, UsablePrecomputedSums};
+use flamelake_block::sums::{
+    ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind, QueryRangeInIntervals, UsablePrecomputedSums,
+};
 use flamelake_model::coverage::{
-    GroupByValues, GroupSumsByPushSummary, PROCESS_POOL_LABEL, ProcessPushCoverage, PushCoverage, PushCoverageQuery,
-    add_push, find_summary_index, merge_adjacent_summaries,
+    GroupByValues, PROCESS_POOL_LABEL, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
+    SampleSumsForGroupByValues, add_push, find_summary_index, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
@@ -26,7 +28,7 @@ use foldhash::fast::RandomState;
 use crate::bounds::check_points;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 
 /// Estimated memory per entry in the hash table of pushes, including the table's unused capacity.
 const PUSH_BYTES: usize = 24;
@@ -38,13 +40,13 @@ const PUSH_BYTES: usize = 24;
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    coverage_query: &PushCoverageQuery,
+    coverage_query: &PushTimesAndSumsQuery,
     stats: &mut QueryStats,
-) -> Result<PushCoverage, SourceError> {
+) -> Result<PushTimesAndSums, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let rows =
         RowFilter::new(&SampleFilter { profile_ids: coverage_query.profile_ids.clone(), ..SampleFilter::default() });
-    let mut found = PushCoverage::new(coverage_query.cell_ms);
+    let mut found = PushTimesAndSums::new(coverage_query.cell_ms);
     let mut points = 0;
     let mut parts = Vec::new();
     let mut charge = MemoryReservation::empty();
@@ -60,7 +62,7 @@ pub(crate) async fn query_coverage(
             let part = scan.sum().await?;
             points += part.count_points();
             check_points(points)?;
-            charge.set(points * PushCoverage::POINT_BYTES).await;
+            charge.resize_to_bytes(points * PushTimesAndSums::BYTES_PER_DATA_POINT).await;
             parts.push(part);
         }
     }
@@ -77,7 +79,7 @@ pub(crate) async fn query_coverage(
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
-    query: &'a PushCoverageQuery,
+    query: &'a PushTimesAndSumsQuery,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     /// The series that the query selects, in ascending order.
@@ -87,10 +89,10 @@ struct Scan<'a> {
     others: Vec<u32>,
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
-    processes: Vec<ProcessPushCoverage>,
+    processes: Vec<ProcessPushTimesAndSums>,
     /// The summaries of pushes that were precomputed in the block, as far as the query uses them. Each inner slice holds rows with the same
     /// series and the same `owner`. If one push was split into several series, `owner` is the series under which that push is counted.
-    stored: Vec<&'a [PushSummaryRow]>,
+    stored: Vec<&'a [ProfileTotalsRow]>,
     /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
@@ -101,11 +103,11 @@ impl<'a> Scan<'a> {
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
-        query: &'a PushCoverageQuery,
+        query: &'a PushTimesAndSumsQuery,
         filter: &'a SeriesFilter<'a>,
         rows: &'a RowFilter,
         new_labels: &mut SampleLabelNames,
-    ) -> Result<[Self; 2], SourceError> {
+    ) -> Result<[Self; 2], ProfileSourceError> {
         let mut single = Self {
             source,
             partition,
@@ -120,15 +122,17 @@ impl<'a> Scan<'a> {
             gaps: Vec::new(),
         };
         let mut pools = single.clone();
-        let mut plan = PushReadPlan::without_sums();
+        let mut plan = ProfileTotalsReadPlan::without_precomputed_sums();
         if let Some(block) = filter.sums.and(source.sums()) {
             let of_pools;
             let may_pool = matches!(filter.sums, Some(UsablePrecomputedSums::Pools(_)));
             (of_pools, plan) =
-                single.cells().plan_push_reads(&block.meta().partitions[partition.part as usize], may_pool);
+                single.cells().plan_profile_totals_reads(&block.meta().partitions[partition.part as usize], may_pool);
             if let Some(of_pools) = of_pools {
                 pools.add_pools(
-                    block.read_push_summaries(partition.part as u16, (PushSectionKind::Members, 0)).await?,
+                    block
+                        .read_precomputed_profile_totals(partition.part as u16, (ProfileTotalsSectionKind::Members, 0))
+                        .await?,
                     new_labels,
                 );
                 pools.load_summaries(of_pools).await?;
@@ -139,8 +143,8 @@ impl<'a> Scan<'a> {
         Ok([pools, single])
     }
 
-    fn cells(&self) -> QueryTimeCells {
-        QueryTimeCells::new(self.filter.from, self.filter.to, self.query.cell_ms)
+    fn cells(&self) -> QueryRangeInIntervals {
+        QueryRangeInIntervals::new(self.filter.from, self.filter.to, self.query.cell_ms)
     }
 
     fn labels_of_process(&self, series: u32) -> Labels {
@@ -148,7 +152,7 @@ impl<'a> Scan<'a> {
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
-        self.processes.push(ProcessPushCoverage { labels, summaries: Vec::new(), groups: Vec::new() });
+        self.processes.push(ProcessPushTimesAndSums { labels, summaries: Vec::new(), groups: Vec::new() });
         self.processes.len() - 1
     }
 
@@ -171,7 +175,7 @@ impl<'a> Scan<'a> {
     ///
     /// Labels that differ within one push of a pool are added to `new_labels`. They must not be used to tell processes apart outside the
     /// pool either.
-    fn add_pools(&mut self, members: &[PushSummaryRow], new_labels: &mut SampleLabelNames) {
+    fn add_pools(&mut self, members: &[ProfileTotalsRow], new_labels: &mut SampleLabelNames) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
             let first = member.total as u32;
@@ -196,8 +200,8 @@ impl<'a> Scan<'a> {
 
     /// Loads the summaries of pushes that were precomputed in the block and that `plan` lists. It also records the time ranges without such
     /// summaries, for which individual profiles must be read.
-    async fn load_summaries(&mut self, plan: PushReadPlan) -> Result<(), SourceError> {
-        let PushReadPlan { sections, gaps } = plan;
+    async fn load_summaries(&mut self, plan: ProfileTotalsReadPlan) -> Result<(), ProfileSourceError> {
+        let ProfileTotalsReadPlan { sections, gaps } = plan;
         let cells = self.cells();
         let source = self.source;
         let part = self.partition.part;
@@ -210,7 +214,7 @@ impl<'a> Scan<'a> {
         }
         for section in sections {
             let runs = block
-                .read_push_summaries(part as u16, section)
+                .read_precomputed_profile_totals(part as u16, section)
                 .await?
                 .chunk_by(|one, next| (one.series, one.owner) == (next.series, next.owner));
             for run in
@@ -236,7 +240,7 @@ impl<'a> Scan<'a> {
         &mut self,
         new_labels: &mut SampleLabelNames,
         stats: &mut QueryStats,
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let Self { source, partition, rows, query, ref process_of, .. } = *self;
         let mut shared_pushes = BTreeSet::new();
         let mut charge = MemoryReservation::empty();
@@ -245,7 +249,7 @@ impl<'a> Scan<'a> {
             .iter()
             .filter(|run| [run[0].series, run[0].owner].iter().any(|it| self.selected.binary_search(it).is_ok()))
         {
-            let PushSummaryRow { series, owner, .. } = run[0];
+            let ProfileTotalsRow { series, owner, .. } = run[0];
             stats.profiles += run.len() as u64;
             if series == owner {
                 let summaries = &mut self.processes[process_of[&series]].summaries;
@@ -264,7 +268,7 @@ impl<'a> Scan<'a> {
                     let Some(&process) = process_of.get(&series) else { return };
                     stats.profiles += profiles.len() as u64;
                     let mut last_partner = series;
-                    let is_hourly = hourly::is_hourly_sum(&self.processes[process].labels);
+                    let is_hourly = hourly::is_series_of_hourly_sums(&self.processes[process].labels);
                     for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                         let first = match first_series.entry(hasher.hash_one((profile.time_ns, profile.id))) {
                             Entry::Occupied(known) => *known.get(),
@@ -284,7 +288,7 @@ impl<'a> Scan<'a> {
                 for (from, to) in &self.gaps {
                     source.profiles(partition.part, some, *from, *to, &mut sink).await?;
                 }
-                charge.set(first_series.len() * PUSH_BYTES).await;
+                charge.resize_to_bytes(first_series.len() * PUSH_BYTES).await;
                 yield_to_other_tasks().await;
             }
         }
@@ -297,7 +301,7 @@ impl<'a> Scan<'a> {
 
     /// Adds up the profile totals of the selected series, for the pushes that `find_pushes` has found. `find_pushes` ignores matchers on
     /// labels that differ within one push, such as `handler`. This step applies the whole selector, including those matchers.
-    async fn sum(mut self) -> Result<PushCoverage, SourceError> {
+    async fn sum(mut self) -> Result<PushTimesAndSums, ProfileSourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
         self.selected
@@ -330,11 +334,11 @@ impl<'a> Scan<'a> {
         }
         for ((process, group), sums) in totals.sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
             let group: GroupByValues = group.into_iter().map(|value| value.map(str::to_owned)).collect();
-            self.processes[process].groups.push(GroupSumsByPushSummary { group, sums });
+            self.processes[process].groups.push(SampleSumsForGroupByValues { group, sums });
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
-        Ok(PushCoverage { has_states, processes: self.processes, ..PushCoverage::new(query.cell_ms) })
+        Ok(PushTimesAndSums { has_states, processes: self.processes, ..PushTimesAndSums::new(query.cell_ms) })
     }
 }
 
@@ -342,7 +346,7 @@ impl<'a> Scan<'a> {
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
 /// Adds up the totals of profiles, separately for each process and each combination of `group_by` label values (see
-/// [`GroupSumsByPushSummary`]).
+/// [`SampleSumsForGroupByValues`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -353,7 +357,7 @@ impl<'a> Totals<'a> {
     /// Adds the `(time in milliseconds, total)` pairs of some profiles to the sums of one process. The process has one sum per span of
     /// consecutive pushes, and each pair goes to the span that contains its time. Consecutive pairs usually fall into the same span, so the
     /// last lookup is reused.
-    fn add(&mut self, processes: &[ProcessPushCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
+    fn add(&mut self, processes: &[ProcessPushTimesAndSums], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();
         let known = sums.len();
@@ -371,7 +375,7 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            GroupSumsByPushSummary::sort_and_combine(sums);
+            SampleSumsForGroupByValues::sort_and_add_up_by_summary_index(sums);
         }
         self.points += sums.len() - known;
     }

@@ -1,6 +1,8 @@
 //! The engine's entry point, which runs one query on one source of profiles: a block, or the rows in an ingester's memory.
 
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
+use flamelake_model::query::{
+    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, TimeSpan,
+};
 use flamelake_runtime::boxed;
 
 use crate::id_filter::IdFilteredSource;
@@ -9,16 +11,20 @@ use crate::process_filter::ProcessFilteredSource;
 use crate::select::SeriesFilter;
 use crate::tree::TreeReader;
 use crate::{
-    ProfileSource, QueryCache, SourceError, coverage, function_series, functions, heatmap, labels, pprof, time_series,
+    ProfileSource, ProfileSourceError, ResultCacheHandleForQuery, coverage, function_series, functions, heatmap,
+    labels, pprof, time_series,
 };
 
 /// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
 /// reads.
 ///
-/// Fails with [`SourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
+/// Fails with [`ProfileSourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
 #[boxed]
-pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result<PartialAnswer, SourceError> {
-    execute_cached(source, query, &QueryCache::default()).await
+pub async fn execute(
+    source: &dyn ProfileSource,
+    query: &PartialQuery,
+) -> Result<PartialResultWithStats, ProfileSourceError> {
+    execute_cached(source, query, &ResultCacheHandleForQuery::default()).await
 }
 
 /// Like [`execute`], but reuses and stores intermediate results in `cache`.
@@ -26,8 +32,8 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
 pub async fn execute_cached(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    cache: &QueryCache,
-) -> Result<PartialAnswer, SourceError> {
+    cache: &ResultCacheHandleForQuery,
+) -> Result<PartialResultWithStats, ProfileSourceError> {
     // Wrap `source` in views that hide the rows with other span, trace or profile ids, and the rows of unselected processes. The code for
     // each kind of query then need not apply these filters.
     let of_ids = IdFilteredSource::new(source, query);
@@ -80,11 +86,15 @@ pub async fn execute_cached(
         }
         PartialQuery::TimeSpan(selection) => PartialResult::TimeSpan(time_span(source, query, selection)),
     };
-    Ok(PartialAnswer { result, stats })
+    Ok(PartialResultWithStats { result, stats })
 }
 
 /// Computes the time span from the partitions' metadata, without reading any series.
-fn time_span(source: &dyn ProfileSource, query: &PartialQuery, selection: &Selection) -> Option<TimeSpan> {
+fn time_span(
+    source: &dyn ProfileSource,
+    query: &PartialQuery,
+    selection: &ProfileSelectionCriteria,
+) -> Option<TimeSpan> {
     let filter = SeriesFilter::for_labels(query, selection);
     let spans = source.partitions().into_iter().filter(|partition| filter.may_match_partition(partition));
     spans

@@ -10,12 +10,12 @@ mod cells;
 
 use std::collections::HashMap;
 
-use flamelake_model::function_series::{FunctionSeries, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::top_k::FunctionSumCalculator;
 use flamelake_runtime::query_memory::MemoryReservation;
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;
 
 use self::cells::FunctionSeriesBuilder;
@@ -28,7 +28,7 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::stack_filter::{function_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
-use crate::{ProfileSource, QueryCache, SourceError};
+use crate::{ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
 
 /// Computes a time series for every selected function and every combination of `group_by` label values. For each combination, it also
 /// returns the total over all functions, from which callers calculate a function's share.
@@ -36,9 +36,9 @@ pub(crate) async fn query_function_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     series_query: &FunctionSeriesQuery,
-    cache: &QueryCache,
+    cache: &ResultCacheHandleForQuery,
     stats: &mut QueryStats,
-) -> Result<FunctionSeries, SourceError> {
+) -> Result<FunctionSeriesResult, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let grid = TimeGrid::new(series_query.selection.range, series_query.step_ms).clip_to(series_query.filter.within);
     if let Some(sums) = PartitionSumReader::new(source, query, cache) {
@@ -85,11 +85,11 @@ pub(crate) async fn query_function_series(
                     values.sort_unstable_by_key(|(node, _)| *node);
                     fold.compute_sums(&values);
                     cells.add_functions(*cell, fold, &*symbols, &series_query.functions);
-                    since_pause += fold.found_name_ids().len();
+                    since_pause += fold.name_ids_in_last_computation().len();
                 }
                 cells.check_size()?;
-                charge.set(cells.memory_bytes()).await;
-                if since_pause >= STEPS_BETWEEN_PAUSES {
+                charge.resize_to_bytes(cells.memory_bytes()).await;
+                if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
                     yield_to_other_tasks().await;
                     since_pause = 0;
                 }
@@ -107,7 +107,7 @@ async fn from_partition_sums(
     series_query: &FunctionSeriesQuery,
     grid: TimeGrid,
     stats: &mut QueryStats,
-) -> Result<FunctionSeries, SourceError> {
+) -> Result<FunctionSeriesResult, ProfileSourceError> {
     let mut cells = FunctionSeriesBuilder::new(grid);
     let mut charge = MemoryReservation::empty();
     for partition in sums.select_partitions().await? {
@@ -119,7 +119,7 @@ async fn from_partition_sums(
             cells.add_table(cell, &tree.function_sums(&series_query.functions));
         }
         cells.check_size()?;
-        charge.set(cells.memory_bytes()).await;
+        charge.resize_to_bytes(cells.memory_bytes()).await;
         yield_to_other_tasks().await;
     }
     cells.finish()
@@ -159,7 +159,7 @@ struct SliceReader<'a> {
 impl SliceReader<'_> {
     /// Reads the samples of a few consecutive time buckets, and adds them up by stack. The result has one entry per element of
     /// `slice.cells`, in the same order. Each of these elements is one time bucket of one group of series.
-    async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, SourceError> {
+    async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, ProfileSourceError> {
         let stacks = self.symbols.stack_count();
         let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(stacks)).collect();
         let mut in_range = true;

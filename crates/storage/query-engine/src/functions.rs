@@ -8,20 +8,20 @@ use flamelake_model::query::PartialQuery;
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::select::{SelectedPartition, SeriesFilter, select_series};
-use crate::{PartitionInfo, ProfileSource, SourceError};
+use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// Returns the functions whose names match, each with the services, profile types and time range of the partitions that contain it.
 pub(crate) async fn search_functions(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     index_query: &FunctionSearchQuery,
-) -> Result<FunctionSearchResult, SourceError> {
+) -> Result<FunctionSearchResult, ProfileSourceError> {
     // The list of found functions stops growing at the query's limit on functions. Other limits on the size of the result are checked
     // later, after the results of all blocks and ingesters are merged.
     let mut index = FunctionSearchResult::new(index_query.limit);
     for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {
-            if index_query.functions.is_match(name) && index.check_room_for(name) {
+            if index_query.functions.is_match(name) && index.accepts_name_or_marks_truncated(name) {
                 let mut at = place.at.clone();
                 at.add_file(file.to_owned());
                 index.add(name, &place.service, at);
@@ -44,7 +44,7 @@ async fn partition_details(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     index_query: &FunctionSearchQuery,
-) -> Result<Vec<PartitionDetails>, SourceError> {
+) -> Result<Vec<PartitionDetails>, ProfileSourceError> {
     let filter = SeriesFilter::for_labels(query, &index_query.selection);
     let partitions = source.partitions();
     if filter.matches_whole_partitions() {

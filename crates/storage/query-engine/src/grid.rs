@@ -67,7 +67,7 @@ impl TimeGrid {
         let left = right - self.step_ms + i128::from(bucket > 0);
         let left = saturated(left).max(self.within_ms.0);
         let right = saturated(right).min(self.within_ms.1);
-        (TimestampMs(left).to_ns(), TimestampMs(right).last_ns())
+        (TimestampMs(left).to_ns(), TimestampMs(right).last_ns_of_millisecond())
     }
 }
 

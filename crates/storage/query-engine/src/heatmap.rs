@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use flamelake_model::heatmap::{
-    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDots, HeatmapQuery,
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery,
 };
 use flamelake_model::query::{PartialQuery, QueryStats};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
 
 use crate::bounds::check_dots;
 use crate::labels::without_annotations;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one dot (a time and a value) per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the
@@ -24,7 +24,7 @@ pub(crate) async fn query_heatmap(
     query: &PartialQuery,
     heatmap_query: &HeatmapQuery,
     stats: &mut QueryStats,
-) -> Result<Vec<HeatmapDots>, SourceError> {
+) -> Result<Vec<HeatmapDotsForGroupByValues>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let mut groups = Groups::new(heatmap_query);
     for partition in select_series(source, &filter).await? {
@@ -43,7 +43,7 @@ async fn profiles(
     filter: &SeriesFilter<'_>,
     groups: &mut Groups<'_>,
     stats: &mut QueryStats,
-) -> Result<(), SourceError> {
+) -> Result<(), ProfileSourceError> {
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |series: u32, profiles: &[ProfileRow]| {
             stats.profiles += profiles.len() as u64;
@@ -70,8 +70,8 @@ async fn spans(
     filter: &SeriesFilter<'_>,
     groups: &mut Groups<'_>,
     stats: &mut QueryStats,
-) -> Result<(), SourceError> {
-    let columns = SampleColumns { spans: true, traces: true };
+) -> Result<(), ProfileSourceError> {
+    let columns = OptionalSampleColumnsToRead { spans: true, traces: true };
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |batch: SampleBatch<'_>| {
             for profile in batch.profiles {
@@ -118,7 +118,7 @@ impl<'a> Groups<'a> {
     /// Assigns the partition's series to groups.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.series.clear();
-        let entries: &Arc<[SeriesEntry]> = &partition.entries;
+        let entries: &Arc<[SeriesLabelsAndTimeRange]> = &partition.entries;
         for &series in &partition.series {
             let labels = &entries[series as usize].labels;
             let key = self.query.group_by.iter().map(|name| labels.get(name).map(str::to_owned)).collect();
@@ -150,11 +150,14 @@ impl<'a> Groups<'a> {
         }
     }
 
-    fn finish(mut self) -> Vec<HeatmapDots> {
-        let mut groups: Vec<HeatmapDots> = self
+    fn finish(mut self) -> Vec<HeatmapDotsForGroupByValues> {
+        let mut groups: Vec<HeatmapDotsForGroupByValues> = self
             .groups
             .into_iter()
-            .map(|(group, at)| HeatmapDots { group, dots: std::mem::take(&mut self.dots[at]).into_values().collect() })
+            .map(|(group, at)| HeatmapDotsForGroupByValues {
+                group,
+                dots: std::mem::take(&mut self.dots[at]).into_values().collect(),
+            })
             .filter(|group| !group.dots.is_empty())
             .collect();
         groups.sort_by(|left, right| left.group.cmp(&right.group));

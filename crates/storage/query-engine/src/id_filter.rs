@@ -8,14 +8,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::{SampleIdMatcher, SampleIds};
-use flamelake_symbols::{SymbolDetail, SymbolSource};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
-use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
+use crate::{CacheKey, PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// The span and trace id columns. The id filter always reads both, regardless of the columns that the query requests.
-pub(crate) const ID_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
+pub(crate) const ID_COLUMNS: OptionalSampleColumnsToRead = OptionalSampleColumnsToRead { spans: true, traces: true };
 
 /// A view of a [`ProfileSource`] that has only the samples with a matching span, trace or profile id.
 pub(crate) struct IdFilteredSource<'a> {
@@ -89,7 +89,7 @@ impl ProfileSource for IdFilteredSource<'_> {
         self.source.partitions()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         self.source.series(part).await
     }
 
@@ -100,7 +100,7 @@ impl ProfileSource for IdFilteredSource<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let mut totals = |batch: SampleBatch<'_>| sink(batch.series, batch.profiles);
         self.samples(part, series, from, to, ID_COLUMNS, &mut totals).await
     }
@@ -111,14 +111,14 @@ impl ProfileSource for IdFilteredSource<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        _columns: SampleColumns,
+        _columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let entries = self.source.series(part).await?;
         let mut narrow = |batch: SampleBatch<'_>| {
             let labels = &entries[batch.series as usize].labels;
             let matchers: Vec<&SampleIdMatcher> =
-                self.matchers.iter().filter(|one| one.tests_samples_of(labels)).collect();
+                self.matchers.iter().filter(|one| one.must_test_each_sample_of_series(labels)).collect();
             if matchers.is_empty() {
                 return sink(batch);
             }
@@ -139,15 +139,15 @@ impl ProfileSource for IdFilteredSource<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.samples(part, series, from, to, ID_COLUMNS, sink).await
     }
 
-    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         self.source.symbols(part, detail).await
     }
 
-    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
+    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, ProfileSourceError> {
         self.source.debug_info_version(part).await
     }
 }

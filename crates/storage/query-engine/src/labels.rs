@@ -6,20 +6,22 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::query::{PartialQuery, Selection};
-use flamelake_model::service_list::{derive_labels, labels_answerable_from_metadata};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::service_list::{
+    derive_labels_from_service_and_profile_type, requested_labels_if_answerable_from_service_list,
+};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_label_strings};
 use crate::select::{SeriesFilter, select_series};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 
 /// Returns the label names of the matching series.
 pub(crate) async fn query_label_names(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    selection: &Selection,
-) -> Result<BTreeSet<String>, SourceError> {
+    selection: &ProfileSelectionCriteria,
+) -> Result<BTreeSet<String>, ProfileSourceError> {
     collect_strings(source, query, selection, |labels, found| {
         labels.iter().filter(|label| !is_annotation(&label.name)).for_each(|label| insert(found, &label.name));
     })
@@ -30,9 +32,9 @@ pub(crate) async fn query_label_names(
 pub(crate) async fn query_label_values(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    selection: &Selection,
+    selection: &ProfileSelectionCriteria,
     name: &str,
-) -> Result<BTreeSet<String>, SourceError> {
+) -> Result<BTreeSet<String>, ProfileSourceError> {
     if is_annotation(name) {
         return Ok(BTreeSet::new());
     }
@@ -53,9 +55,9 @@ pub(crate) async fn query_label_values(
 pub(crate) async fn query_label_sets(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    selection: &Selection,
+    selection: &ProfileSelectionCriteria,
     label_names: &[String],
-) -> Result<BTreeSet<Labels>, SourceError> {
+) -> Result<BTreeSet<Labels>, ProfileSourceError> {
     let filter = SeriesFilter::for_labels(query, selection);
     if !needs_series(query) {
         return summaries(source, &filter, label_names);
@@ -76,15 +78,15 @@ pub(crate) async fn query_label_sets(
 /// Whether a label query has to read the series, because the service name and profile types of each partition cannot answer it.
 pub(crate) fn needs_series(query: &PartialQuery) -> bool {
     let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
-    !is_hidden && labels_answerable_from_metadata(query).is_none()
+    !is_hidden && requested_labels_if_answerable_from_service_list(query).is_none()
 }
 
 async fn collect_strings(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    selection: &Selection,
+    selection: &ProfileSelectionCriteria,
     mut take: impl FnMut(&Labels, &mut BTreeSet<String>),
-) -> Result<BTreeSet<String>, SourceError> {
+) -> Result<BTreeSet<String>, ProfileSourceError> {
     let mut found = BTreeSet::new();
     for partition in select_series(source, &SeriesFilter::for_labels(query, selection)).await? {
         for &at in &partition.series {
@@ -115,11 +117,11 @@ fn summaries(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
     names: &[String],
-) -> Result<BTreeSet<Labels>, SourceError> {
+) -> Result<BTreeSet<Labels>, ProfileSourceError> {
     let mut sets = BTreeSet::new();
     for partition in source.partitions().iter().filter(|partition| filter.may_match_partition(partition)) {
         for type_id in &partition.profile_types {
-            let set = derive_labels(&partition.service_name, type_id, names);
+            let set = derive_labels_from_service_and_profile_type(&partition.service_name, type_id, names);
             if !set.is_empty() {
                 sets.insert(set);
             }

@@ -35,13 +35,15 @@ mod heatmap;
 mod merge;
 mod bounds;
 
-pub use block_plan::{BlockReadPlan, PartitionSubset, reads_symbols};
+pub use block_plan::{BlockReadPlan, BlockViewOfSelectedPartitions, query_needs_symbols};
 pub use execute::{execute, execute_cached};
 pub use merge::PartialAnswerMerger;
-pub use partition_sum::list_partitions_with_cached_sums;
-pub use result_cache::{CacheKey, CacheValue, QueryCache, ResultCache};
-pub use service_sum::{ServiceSampleSum, ServiceSampleSumBuilder};
-pub use source::{BlockReader, PartitionContentId, PartitionInfo, ProfileSource, SourceError, for_each_function};
+pub use partition_sum::list_partitions_with_cached_sample_sums;
+pub use result_cache::{CacheKey, CacheableQueryResult, ResultCacheHandleForQuery, SharedQueryResultCache};
+pub use service_sum::{SummedSamplesOfService, SummedSamplesOfServiceBuilder};
+pub use source::{
+    BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
+};
 
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use flamelake_model::function_series::{FunctionRegex, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::sample_ids::SampleIdMatcher;
-use flamelake_model::top_k::{CallTrie, SourceTree};
+use flamelake_model::top_k::{CallTreeOfDataSource, CallTrie};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
@@ -22,21 +22,21 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
+use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
 
 /// The values of the samples that a query selects in one partition, added up by call path. Only samples with a positive value count.
 #[derive(Default)]
 struct PartitionSum {
     /// The summed values, usually as one call tree. For data in an ingester's memory, the tree's structure is reused from an earlier query.
     /// Newer stacks go into a second tree.
-    trees: Vec<SourceTree>,
+    trees: Vec<CallTreeOfDataSource>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
 }
 
-impl CacheValue for PartitionSum {
+impl CacheableQueryResult for PartitionSum {
     fn own_bytes(&self) -> usize {
-        self.trees.iter().map(|tree| size_of::<SourceTree>() + tree.memory_bytes_without_trie()).sum()
+        self.trees.iter().map(|tree| size_of::<CallTreeOfDataSource>() + tree.memory_bytes_without_trie()).sum()
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
@@ -47,7 +47,7 @@ impl CacheValue for PartitionSum {
 /// Adds up the samples that one query selects in each partition of a block or an ingester's memory. It reuses cached sums where possible.
 pub(crate) struct PartitionSumReader<'a> {
     source: &'a dyn ProfileSource,
-    cache: &'a QueryCache,
+    cache: &'a ResultCacheHandleForQuery,
     series_filter: SeriesFilter<'a>,
     filter: &'a SampleFilter,
     /// Whether the query filters by span, trace or profile id. Such queries are rarely repeated, so their sums are not cached.
@@ -56,7 +56,11 @@ pub(crate) struct PartitionSumReader<'a> {
 
 impl<'a> PartitionSumReader<'a> {
     /// Creates a reader for `query`. Returns `None` if this kind of query cannot be answered from one sum of samples per partition.
-    pub(crate) fn new(source: &'a dyn ProfileSource, query: &'a PartialQuery, cache: &'a QueryCache) -> Option<Self> {
+    pub(crate) fn new(
+        source: &'a dyn ProfileSource,
+        query: &'a PartialQuery,
+        cache: &'a ResultCacheHandleForQuery,
+    ) -> Option<Self> {
         let filter = match query {
             PartialQuery::Tree { filter, .. }
             | PartialQuery::TreeSet { filter, .. }
@@ -73,14 +77,14 @@ impl<'a> PartitionSumReader<'a> {
         source: &'a dyn ProfileSource,
         query: &'a PartialQuery,
         filter: &'a SampleFilter,
-        cache: &'a QueryCache,
+        cache: &'a ResultCacheHandleForQuery,
     ) -> Self {
         let has_id_matchers = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
         let selects_ids = has_id_matchers || !RowFilter::new(filter).accepts_all();
         Self { source, cache, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
     }
 
-    pub(crate) async fn select_partitions(&self) -> Result<Vec<SelectedPartition>, SourceError> {
+    pub(crate) async fn select_partitions(&self) -> Result<Vec<SelectedPartition>, ProfileSourceError> {
         select_series(self.source, &self.series_filter).await
     }
 
@@ -90,7 +94,7 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         partition: &SelectedPartition,
         stats: &mut QueryStats,
-    ) -> Result<Vec<SourceTree>, SourceError> {
+    ) -> Result<Vec<CallTreeOfDataSource>, ProfileSourceError> {
         let key = self.make_key(partition).await?;
         let kept = key.and_then(|key| self.cache.get::<PartitionSum>(key));
         self.cache.record_sum_lookup(kept.is_some());
@@ -106,13 +110,14 @@ impl<'a> PartitionSumReader<'a> {
         stats.samples += sum.stats.samples;
         // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory is then counted once, against the
         // cache's limit, and not also against the query's memory limit.
-        let hand_out =
-            |tree: SourceTree| if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree };
+        let hand_out = |tree: CallTreeOfDataSource| {
+            if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree }
+        };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
     }
 
     /// Computes the cache key of a partition's sum. Returns `None` if the sum must not be cached.
-    async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, SourceError> {
+    async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, ProfileSourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
         // Uploaded debug information can change the function names of the same rows, so its version is part of the cache key.
         let names = self.source.debug_info_version(partition.part).await?;
@@ -143,16 +148,16 @@ impl<'a> PartitionSumReader<'a> {
                 rows.push((series, from.0, to.0));
                 continue;
             };
-            for &(first_ms, last_ms) in processes.accepted_ranges(&entry.labels) {
+            for &(first_ms, last_ms) in processes.accepted_time_ranges_ms(&entry.labels) {
                 let first = from.max(TimestampMs(first_ms).to_ns());
-                let last = to.min(TimestampMs(last_ms).last_ns());
+                let last = to.min(TimestampMs(last_ms).last_ns_of_millisecond());
                 rows.extend((first <= last).then_some((series, first.0, last.0)));
             }
         }
         rows
     }
 
-    async fn compute(&self, partition: &SelectedPartition) -> Result<PartitionSum, SourceError> {
+    async fn compute(&self, partition: &SelectedPartition) -> Result<PartitionSum, ProfileSourceError> {
         let Self { source, cache, ref series_filter, filter, .. } = *self;
         let mut sum = PartitionSum::default();
         let symbols = function_tree(source, partition, filter, true, cache).await?;
@@ -184,11 +189,11 @@ impl<'a> PartitionSumReader<'a> {
 /// # Errors
 /// Fails like [`execute`](crate::execute()).
 #[boxed]
-pub async fn list_partitions_with_cached_sums(
+pub async fn list_partitions_with_cached_sample_sums(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    cache: &QueryCache,
-) -> Result<Vec<u32>, SourceError> {
+    cache: &ResultCacheHandleForQuery,
+) -> Result<Vec<u32>, ProfileSourceError> {
     let mut summed = Vec::new();
     let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };
     for partition in reader.select_partitions().await? {
@@ -226,11 +231,13 @@ fn build_tree(
     site: &CallSite,
     filter: &SampleFilter,
     mut values: Vec<(u32, i64)>,
-) -> SourceTree {
+) -> CallTreeOfDataSource {
     LeafMap::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
     let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
     match symbols.trie() {
-        Some(trie) => SourceTree::from_values(trie, values),
-        None => SourceTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name)),
+        Some(trie) => CallTreeOfDataSource::from_values(trie, values),
+        None => CallTreeOfDataSource::new(values, symbols.function_node_count() as usize, describe, |name| {
+            symbols.name(name)
+        }),
     }
 }

@@ -9,12 +9,12 @@ use std::collections::HashSet;
 use flamelake_model::ProfileId;
 use flamelake_model::query::{GoPgoOptions, PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::top_k::LocalTopK;
+use flamelake_model::top_k::HeaviestNodesOfOneServer;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{
-    FunctionParts, MappingParts, MappingRef, MergedProfileTiming, PprofBuilder, is_go_generic_instantiation,
+    FunctionToIntern, MappingRef, MappingToIntern, MergedProfileTiming, PprofBuilder, is_go_generic_instantiation,
 };
-use flamelake_symbols::{LineView, SymbolDetail, SymbolSource};
+use flamelake_symbols::{FunctionAndLineNumber, SymbolDetailLevel, SymbolSource};
 
 use self::filtered::FilteredExport;
 use crate::call_site::CallSite;
@@ -22,7 +22,7 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::shown_stacks::{KeptCallPaths, TruncatedStacks};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
 
@@ -32,9 +32,9 @@ pub(crate) async fn export_pprof(
     query: &PartialQuery,
     filter: &SampleFilter,
     go_pgo: Option<GoPgoOptions>,
-    shown: Option<&LocalTopK>,
+    shown: Option<&HeaviestNodesOfOneServer>,
     stats: &mut QueryStats,
-) -> Result<Vec<u8>, SourceError> {
+) -> Result<Vec<u8>, ProfileSourceError> {
     let series_filter = SeriesFilter::for_values(query);
     let mut builder = PprofBuilder::with_go_pgo(go_pgo);
     let mut covered = CoverageCollector::default();
@@ -51,7 +51,7 @@ pub(crate) async fn export_pprof(
             covered.add(source, &partition, &series_filter, filter).await?;
             continue;
         }
-        let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+        let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
         let site = CallSite::resolve(&*symbols, call_site);
         if site.rejects_all() {
             continue;
@@ -65,11 +65,13 @@ pub(crate) async fn export_pprof(
             translator.add(&whole, &CallSite::Everything, None, &mut builder);
             let mark = builder.intern_truncation_marker();
             translator.add(&cut, &CallSite::Everything, Some(mark), &mut builder);
-            charge.set(builder.memory_bytes()).await;
+            charge.resize_to_bytes(builder.memory_bytes()).await;
         } else {
             // Reserve memory before writing the stacks. A block stores common stack prefixes once, but pprof lists each stack in full, so
             // even one partition can need a lot.
-            charge.set(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>()).await;
+            charge
+                .resize_to_bytes(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>())
+                .await;
             translator.add(&sums, &site, None, &mut builder);
         }
         covered.add(source, &partition, &series_filter, filter).await?;
@@ -78,7 +80,7 @@ pub(crate) async fn export_pprof(
     builder.add_timing(covered.coverage);
     // Encoding needs memory in addition to the builder's tables. The encoded profile is smaller than those tables, so count half of their
     // size on top against the query's memory limit.
-    charge.set(builder.memory_bytes() / 2 * 3).await;
+    charge.resize_to_bytes(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
 }
 
@@ -119,7 +121,7 @@ impl CoverageCollector {
         partition: &SelectedPartition,
         series_filter: &SeriesFilter<'_>,
         filter: &SampleFilter,
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let rows = RowFilter::new(filter);
         let SeriesFilter { from, to, .. } = *series_filter;
         for series in partition.series.chunks(SERIES_PER_CALL) {
@@ -200,7 +202,7 @@ impl<'a> SymbolTranslator<'a> {
         self.location_with(location, || symbols.location(location).lines.iter().copied(), builder)
     }
 
-    fn location_with<I: Iterator<Item = LineView>>(
+    fn location_with<I: Iterator<Item = FunctionAndLineNumber>>(
         &mut self,
         location: u32,
         lines: impl FnOnce() -> I,
@@ -223,7 +225,7 @@ impl<'a> SymbolTranslator<'a> {
             return *known;
         }
         let view = self.symbols.mapping(mapping);
-        let new = builder.intern_mapping(MappingParts {
+        let new = builder.intern_mapping(MappingToIntern {
             memory_start: view.memory_start,
             memory_limit: view.memory_limit,
             file_offset: view.file_offset,
@@ -248,7 +250,7 @@ impl<'a> SymbolTranslator<'a> {
             true => (view.name, view.name),
             false => (view.name, view.system_name),
         };
-        let new = builder.intern_function(FunctionParts {
+        let new = builder.intern_function(FunctionToIntern {
             name,
             system_name,
             filename: view.filename,

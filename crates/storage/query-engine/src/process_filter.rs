@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::process::ProcessFilter;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{TimestampMs, TimestampNs};
-use flamelake_symbols::{SymbolDetail, SymbolSource};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
-use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
+use crate::{CacheKey, PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// A view of a [`ProfileSource`] that is restricted to some profiled processes, each within its own time ranges.
 pub(crate) struct ProcessFilteredSource<'a> {
@@ -24,13 +24,19 @@ pub(crate) struct ProcessFilteredSource<'a> {
 type Reads = BTreeMap<(TimestampNs, TimestampNs), Vec<u32>>;
 
 impl ProcessFilteredSource<'_> {
-    async fn plan(&self, part: u32, series: &[u32], from: TimestampNs, to: TimestampNs) -> Result<Reads, SourceError> {
+    async fn plan(
+        &self,
+        part: u32,
+        series: &[u32],
+        from: TimestampNs,
+        to: TimestampNs,
+    ) -> Result<Reads, ProfileSourceError> {
         let entries = self.source.series(part).await?;
         let mut reads = Reads::new();
         for &one in series {
-            for &(first_ms, last_ms) in self.filter.accepted_ranges(&entries[one as usize].labels) {
+            for &(first_ms, last_ms) in self.filter.accepted_time_ranges_ms(&entries[one as usize].labels) {
                 let from = from.max(TimestampMs(first_ms).to_ns());
-                let to = to.min(TimestampMs(last_ms).last_ns());
+                let to = to.min(TimestampMs(last_ms).last_ns_of_millisecond());
                 if from <= to {
                     reads.entry((from, to)).or_default().push(one);
                 }
@@ -50,7 +56,7 @@ impl ProfileSource for ProcessFilteredSource<'_> {
         self.source.partitions()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         self.source.series(part).await
     }
 
@@ -61,7 +67,7 @@ impl ProfileSource for ProcessFilteredSource<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         for ((from, to), series) in self.plan(part, series, from, to).await? {
             self.source.profiles(part, &series, from, to, sink).await?;
         }
@@ -74,9 +80,9 @@ impl ProfileSource for ProcessFilteredSource<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         for ((from, to), series) in self.plan(part, series, from, to).await? {
             self.source.samples(part, &series, from, to, columns, sink).await?;
         }
@@ -90,18 +96,18 @@ impl ProfileSource for ProcessFilteredSource<'_> {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         for ((from, to), series) in self.plan(part, series, from, to).await? {
             self.source.summed(part, &series, from, to, sink).await?;
         }
         Ok(())
     }
 
-    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         self.source.symbols(part, detail).await
     }
 
-    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
+    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, ProfileSourceError> {
         self.source.debug_info_version(part).await
     }
 }

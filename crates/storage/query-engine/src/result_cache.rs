@@ -1,12 +1,14 @@
 //! Caches the results of queries for reuse by later queries (docs/design/fleet.md#the-caches).
 //!
-//! A key is a hash of all inputs of its entry, so entries never need to be invalidated. Three rules bound the memory, and let queries slow
+//! A key is a hash of all inputs of its entry, so entries never need to be invalidated. Four rules bound the memory, and let queries slow
 //! down gradually when the cache is too small:
 //!
 //! - The memory of a call trie is counted once, however many entries refer to it.
 //! - An entry that a query is still using is not evicted, because that would not free any memory.
 //! - A query evicts only entries that have not been used since the query began. If its results do not all fit, the first ones stay and the
 //!   later ones are not cached. Plain LRU would evict each entry just before the next refresh needs it.
+//! - A *final* result, such as the answer for four weeks, outlasts the intermediate results of single blocks. Otherwise the blocks at the
+//!   ends of a moving range, which are summed anew for each refresh, would push it out of a small cache.
 
 use std::any::{Any, TypeId};
 use std::collections::{BTreeMap, HashMap};
@@ -25,9 +27,11 @@ use xxhash_rust::xxh3::xxh3_128;
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// Estimated memory overhead of one cache entry, excluding its value.
 const ENTRY_BYTES: usize = 384;
+/// How many queries in a row spare an unused final result when they need room. It is more than one page of the web UI sends.
+const FINAL_RESULT_REPRIEVES: u32 = 32;
 
-/// A value that can be stored in a [`ResultCache`].
-pub trait CacheValue: Any + Send + Sync {
+/// A value that can be stored in a [`SharedQueryResultCache`].
+pub trait CacheableQueryResult: Any + Send + Sync {
     /// Returns the memory of the value in bytes. This excludes the call tries (trees of call paths) that it shares with other values, which
     /// [`list_tries`](Self::list_tries) returns.
     fn own_bytes(&self) -> usize;
@@ -67,18 +71,18 @@ impl Hasher for HashedBytes {
 
 /// A cache of query results with a memory limit. Clones share the same entries.
 #[derive(Clone, Debug)]
-pub struct ResultCache(Arc<Mutex<Entries>>);
+pub struct SharedQueryResultCache(Arc<Mutex<Entries>>);
 
-/// One query's handle to a [`ResultCache`]. The default handle caches nothing. Cloning is cheap.
+/// One query's handle to a [`SharedQueryResultCache`]. The default handle caches nothing. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
-pub struct QueryCache {
+pub struct ResultCacheHandleForQuery {
     access: Option<Access>,
     counts: Arc<SumCounts>,
 }
 
 #[derive(Clone, Debug)]
 struct Access {
-    cache: ResultCache,
+    cache: SharedQueryResultCache,
     tenant: TenantId,
     /// The value that the cache's access counter had when the query began. The query may evict only entries that have not been used
     /// after that.
@@ -101,6 +105,16 @@ struct Entry {
     /// The value of the cache's access counter when this entry was last used.
     used: u64,
     used_at: Duration,
+    /// How often the entry is spared from eviction after each use. This is 0 for an intermediate result.
+    reprieves_per_use: u32,
+    reprieves_left: u32,
+}
+
+/// Whether an eviction spares the final results that have reprieves left.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum FinalResults {
+    Spare,
+    Evict,
 }
 
 #[derive(Default)]
@@ -121,7 +135,7 @@ impl std::fmt::Debug for Entries {
     }
 }
 
-impl ResultCache {
+impl SharedQueryResultCache {
     /// Creates an empty cache.
     pub fn new(bytes_max: u64) -> Self {
         let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
@@ -130,14 +144,14 @@ impl ResultCache {
 
     /// Returns the cache handle for a new query of `tenant`, and drops the entries that have been idle for too long. `monotonic_now` is a
     /// monotonic time.
-    pub fn begin_query(&self, tenant: &TenantId, monotonic_now: Duration) -> QueryCache {
+    pub fn begin_query(&self, tenant: &TenantId, monotonic_now: Duration) -> ResultCacheHandleForQuery {
         let mut entries = self.0.lock();
         let expired = entries.expire(monotonic_now);
         let access = Access { cache: self.clone(), tenant: tenant.clone(), began: entries.uses, now: monotonic_now };
         // Freeing large values takes time, so release the lock first.
         drop(entries);
         drop(expired);
-        QueryCache { access: Some(access), counts: Arc::default() }
+        ResultCacheHandleForQuery { access: Some(access), counts: Arc::default() }
     }
 
     /// Drops all entries of a tenant.
@@ -153,16 +167,26 @@ impl ResultCache {
     }
 }
 
-impl QueryCache {
+impl ResultCacheHandleForQuery {
     /// Returns the cached value of type `T` for `key`, and marks it as recently used.
-    pub fn get<T: CacheValue>(&self, key: CacheKey) -> Option<Arc<T>> {
+    pub fn get<T: CacheableQueryResult>(&self, key: CacheKey) -> Option<Arc<T>> {
         let Access { cache, tenant, now, .. } = self.access.as_ref()?;
         let value = cache.0.lock().touch(&(tenant.clone(), TypeId::of::<T>(), key), *now)?;
         value.downcast().ok()
     }
 
-    /// Stores a value, replacing any earlier value of the same type and key. Returns false if the cache has no room for the value.
-    pub fn insert<T: CacheValue>(&self, key: CacheKey, value: &Arc<T>) -> bool {
+    /// Stores an intermediate result, replacing any earlier value of the same type and key. Returns false if the cache has no room for it.
+    pub fn insert<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
+        self.insert_with_reprieves(key, value, 0)
+    }
+
+    /// Stores a final result: one that was computed from many blocks, and that makes their intermediate results unnecessary. It may
+    /// evict those of its own query too, and it is evicted much later than they are. Returns false if the cache has no room for it.
+    pub fn insert_final_result<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
+        self.insert_with_reprieves(key, value, FINAL_RESULT_REPRIEVES)
+    }
+
+    fn insert_with_reprieves<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>, reprieves: u32) -> bool {
         let Some(access) = &self.access else { return false };
         let entry = Entry {
             value: Arc::<T>::clone(value),
@@ -170,6 +194,8 @@ impl QueryCache {
             tries: value.list_tries(),
             used: 0,
             used_at: access.now,
+            reprieves_per_use: reprieves,
+            reprieves_left: reprieves,
         };
         access.insert((access.tenant.clone(), TypeId::of::<T>(), key), entry)
     }
@@ -179,21 +205,13 @@ impl QueryCache {
         self.access.as_ref().is_some_and(|access| access.cache.0.lock().can_hold(bytes))
     }
 
-    /// Returns a handle that may also evict the entries that this query has used so far. Use it to insert a final result that makes the
-    /// query's intermediate results unnecessary.
-    #[must_use]
-    pub fn allow_evicting_own_entries(&self) -> Self {
-        let renew = |access: &Access| Access { began: access.cache.0.lock().uses, ..access.clone() };
-        Self { access: self.access.as_ref().map(renew), counts: Arc::clone(&self.counts) }
-    }
-
     /// Returns for how many partitions this query had to add up the samples, because their sum was not cached.
-    pub fn partition_sum_misses(&self) -> u64 {
+    pub fn partition_sum_cache_miss_count(&self) -> u64 {
         self.counts.computed.load(Ordering::Relaxed)
     }
 
     /// Returns for how many partitions this query found the sum of the samples in the cache.
-    pub fn partition_sum_hits(&self) -> u64 {
+    pub fn partition_sum_cache_hit_count(&self) -> u64 {
         self.counts.reused.load(Ordering::Relaxed)
     }
 
@@ -212,17 +230,19 @@ impl Access {
             return false;
         }
         dropped.extend(entries.remove(&slot));
+        let is_final = entry.reprieves_per_use > 0;
         entries.add(slot.clone(), entry);
-        while entries.bytes > entries.bytes_max {
-            // The cache is over its limit. If every entry has been used since this query began, none may be evicted, so discard the new
-            // entry.
-            let Some(oldest) = entries.find_oldest(|entry| entry.used <= self.began) else {
-                dropped.extend(entries.remove(&slot));
-                return false;
-            };
-            dropped.extend(entries.evict(&oldest, self.now));
+        // A final result may evict what its own query has used. The new entry is safe from that, because the caller still holds its value.
+        let last_use = if is_final { entries.uses } else { self.began };
+        let mut fits = entries.make_room(last_use, FinalResults::Spare, self.now, &mut dropped);
+        if is_final && !fits {
+            let last_use = entries.uses;
+            fits = entries.make_room(last_use, FinalResults::Evict, self.now, &mut dropped);
         }
-        true
+        if !fits {
+            dropped.extend(entries.remove(&slot));
+        }
+        fits
     }
 }
 
@@ -232,14 +252,41 @@ impl Entries {
         bytes <= self.bytes_max / 3 * 2
     }
 
+    /// Evicts the least recently used entries into `dropped` until the cache is within its limit. It leaves the entries that were used
+    /// after the access counter was `last_use`. Returns false if the cache is still too full.
+    fn make_room(&mut self, last_use: u64, finals: FinalResults, now: Duration, dropped: &mut Vec<Entry>) -> bool {
+        while self.bytes > self.bytes_max {
+            let Some(oldest) = self.find_oldest(|entry| entry.used <= last_use) else { return false };
+            let is_spared = finals == FinalResults::Spare && self.grant_reprieve(&oldest);
+            if !is_spared {
+                dropped.extend(self.evict(&oldest, now));
+            }
+        }
+        true
+    }
+
+    /// Spends one of an entry's reprieves to move it to the end of the eviction order. Returns false if it has none left.
+    fn grant_reprieve(&mut self, slot: &Slot) -> bool {
+        let Some(entry) = self.by_slot.get_mut(slot).filter(|entry| entry.reprieves_left > 0) else { return false };
+        entry.reprieves_left -= 1;
+        self.move_to_end(slot);
+        true
+    }
+
     fn touch(&mut self, slot: &Slot, now: Duration) -> Option<Arc<dyn Any + Send + Sync>> {
+        let entry = self.move_to_end(slot)?;
+        entry.used_at = entry.used_at.max(now);
+        entry.reprieves_left = entry.reprieves_per_use;
+        Some(Arc::clone(&entry.value))
+    }
+
+    fn move_to_end(&mut self, slot: &Slot) -> Option<&mut Entry> {
         let entry = self.by_slot.get_mut(slot)?;
         self.uses += 1;
         self.by_use.remove(&entry.used);
         self.by_use.insert(self.uses, slot.clone());
         entry.used = self.uses;
-        entry.used_at = entry.used_at.max(now);
-        Some(Arc::clone(&entry.value))
+        Some(entry)
     }
 
     fn add(&mut self, slot: Slot, entry: Entry) {

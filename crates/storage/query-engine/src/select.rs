@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{QueryTimeCells, UsablePrecomputedSums};
+use flamelake_block::sums::{QueryRangeInIntervals, UsablePrecomputedSums};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
-use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, Selection};
-use flamelake_model::rows::SeriesEntry;
+use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::rows::SeriesLabelsAndTimeRange;
 use flamelake_model::sample_ids::{SampleIdMatcher, may_match_series};
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::sample_filter::RowFilter;
-use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
+use crate::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// Number of series that are read from a block or an ingester's memory in one call. Between calls, the query yields to other tasks.
 pub(crate) const SERIES_PER_CALL: usize = 256;
@@ -28,7 +28,7 @@ const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// The time range, profile type and label selector of a query, prepared for testing many series.
 pub(crate) struct SeriesFilter<'a> {
-    selection: &'a Selection,
+    selection: &'a ProfileSelectionCriteria,
     /// The profile type as it appears in the label `__profile_type__`.
     type_id: Option<String>,
     /// Whether to include series with the label `__sampled__="true"`, whose stacks were removed at ingestion by a sampling rule. By
@@ -47,8 +47,8 @@ pub(crate) struct SeriesFilter<'a> {
 
 impl<'a> SeriesFilter<'a> {
     /// Creates the filter for a label query. It includes the series whose stacks were removed at ingestion by a sampling rule.
-    pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
-        let (from, to) = query.row_time_range();
+    pub(crate) fn for_labels(query: &PartialQuery, selection: &'a ProfileSelectionCriteria) -> Self {
+        let (from, to) = query.time_range_of_profiles_to_read();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
         Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
     }
@@ -57,8 +57,11 @@ impl<'a> SeriesFilter<'a> {
     /// matcher for that label.
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
-        let stripped =
-            selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::STRIPPED_BY_SAMPLING);
+        let stripped = selection
+            .selector
+            .matchers()
+            .iter()
+            .any(|matcher| matcher.name() == label_name::STACKS_DROPPED_BY_SAMPLING);
         let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
         let filter =
             Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query, selection) };
@@ -70,7 +73,7 @@ impl<'a> SeriesFilter<'a> {
         self.type_id
             .as_ref()
             .filter(|_| !self.stripped && SampleIdMatcher::from_selector(&self.selection.selector).is_empty())?;
-        let cells = |cell_ms: i64| QueryTimeCells::new(self.from, self.to, cell_ms);
+        let cells = |cell_ms: i64| QueryRangeInIntervals::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
         };
@@ -120,29 +123,29 @@ impl<'a> SeriesFilter<'a> {
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
             && (has_type || self.sample_labels.is_some())
-            && self.selection.selector.may_match_label(label_name::SERVICE_NAME, &partition.service_name)
+            && self.selection.selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name)
     }
 
     /// Whether a series matches the query's time range, profile type, selector and process filter.
-    pub(crate) fn matches(&self, entry: &SeriesEntry) -> bool {
+    pub(crate) fn matches(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
         let is_of_samples = |matcher: &Matcher| {
             let service = || entry.labels.value_or_empty(label_name::SERVICE_NAME);
             self.sample_labels.is_some_and(|names| names.contains(service(), matcher.name()))
         };
         self.has_type_and_time(entry)
             && self.matches_labels(&entry.labels, is_of_samples)
-            && self.processes.is_none_or(|filter| !filter.accepted_ranges(&entry.labels).is_empty())
+            && self.processes.is_none_or(|filter| !filter.accepted_time_ranges_ms(&entry.labels).is_empty())
     }
 
     /// Whether a series matches the query's profile type and time range. The selector is not tested.
-    pub(crate) fn has_type_and_time(&self, entry: &SeriesEntry) -> bool {
+    pub(crate) fn has_type_and_time(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
         self.overlaps(entry.min_time, entry.max_time)
             && match &self.type_id {
                 Some(id) if self.sample_labels.is_some() => {
                     empty_profile::profile_type_of_series(&entry.labels) == Some(id)
                 }
                 Some(id) => entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id,
-                None => !empty_profile::is_empty_series(&entry.labels),
+                None => !empty_profile::is_series_of_empty_profiles(&entry.labels),
             }
             && (self.stripped || !is_stripped(&entry.labels))
     }
@@ -151,8 +154,8 @@ impl<'a> SeriesFilter<'a> {
     pub(crate) fn matches_labels(&self, labels: &Labels, is_ignored: impl Fn(&Matcher) -> bool) -> bool {
         let unmarked = self
             .sample_labels
-            .filter(|_| empty_profile::is_empty_series(labels))
-            .map(|_| empty_profile::to_regular_series_labels(labels));
+            .filter(|_| empty_profile::is_series_of_empty_profiles(labels))
+            .map(|_| empty_profile::restore_profile_type_label(labels));
         let labels = unmarked.as_ref().unwrap_or(labels);
         self.selection
             .selector
@@ -177,7 +180,7 @@ fn holds(sorted: &[Arc<str>], id: &str) -> bool {
 }
 
 fn is_stripped(labels: &Labels) -> bool {
-    labels.get(label_name::STRIPPED_BY_SAMPLING) == Some("true")
+    labels.get(label_name::STACKS_DROPPED_BY_SAMPLING) == Some("true")
 }
 
 /// The matching series of one partition.
@@ -186,7 +189,7 @@ pub(crate) struct SelectedPartition {
     pub(crate) part: u32,
     pub(crate) rows_id: Option<PartitionContentId>,
     pub(crate) service: Arc<str>,
-    pub(crate) entries: Arc<[SeriesEntry]>,
+    pub(crate) entries: Arc<[SeriesLabelsAndTimeRange]>,
     /// The matching series as indexes into `entries`, in ascending order. The list is never empty.
     pub(crate) series: Vec<u32>,
 }
@@ -195,7 +198,7 @@ pub(crate) struct SelectedPartition {
 pub(crate) async fn select_series(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
-) -> Result<Vec<SelectedPartition>, SourceError> {
+) -> Result<Vec<SelectedPartition>, ProfileSourceError> {
     let mut selected = Vec::new();
     let mut matched = 0;
     for partition in source.partitions().iter().filter(|partition| filter.may_match_partition(partition)) {

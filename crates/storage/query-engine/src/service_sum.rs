@@ -7,13 +7,15 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialAnswer, PartialQuery, QueryStats, SampleFilter, Selection};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::query::{
+    PartialQuery, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, SampleFilter,
+};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
-use flamelake_symbols::{SymbolDetail, SymbolSnapshot, SymbolSource, SymbolTable};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSnapshot, SymbolSource, SymbolTable};
 use parking_lot::Mutex;
 
 use crate::partition_sum::is_one_sum_per_service;
@@ -21,12 +23,14 @@ use crate::process_filter::ProcessFilteredSource;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{CacheValue, PartitionInfo, ProfileSource, QueryCache, SourceError, execute_cached};
+use crate::{
+    CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceError, ResultCacheHandleForQuery, execute_cached,
+};
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
-pub struct ServiceSampleSum {
-    series: Arc<[SeriesEntry]>,
+pub struct SummedSamplesOfService {
+    series: Arc<[SeriesLabelsAndTimeRange]>,
     symbols: SymbolSnapshot,
     stacks: Vec<u32>,
     values: Vec<i64>,
@@ -34,12 +38,12 @@ pub struct ServiceSampleSum {
     stats: QueryStats,
 }
 
-/// Builds a [`ServiceSampleSum`]. Several tasks may add their blocks at the same time.
+/// Builds a [`SummedSamplesOfService`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
-pub struct ServiceSampleSumBuilder {
+pub struct SummedSamplesOfServiceBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<PartialQuery>,
-    series: Arc<[SeriesEntry]>,
+    series: Arc<[SeriesLabelsAndTimeRange]>,
     bytes_max: usize,
     growing: Mutex<GrowingSum>,
 }
@@ -55,7 +59,7 @@ struct GrowingSum {
     is_rest: bool,
 }
 
-impl ServiceSampleSumBuilder {
+impl SummedSamplesOfServiceBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
     /// if the query needs more detail than one total value per stack. Also returns `None` if other queries are unlikely to reuse the
     /// result.
@@ -77,9 +81,10 @@ impl ServiceSampleSumBuilder {
         let service = selection.selector.matchers().iter().find(names_service)?.value();
         let id = selection.profile_type.as_ref()?.to_string();
         let labels = Labels::from_pairs([(label_name::PROFILE_TYPE, &*id), (label_name::SERVICE_NAME, service)]);
-        let series = Arc::from([SeriesEntry { labels, min_time: range.start_ns(), max_time: range.start_ns() }]);
+        let series =
+            Arc::from([SeriesLabelsAndTimeRange { labels, min_time: range.start_ns(), max_time: range.start_ns() }]);
         let query = Arc::new(PartialQuery::Pprof {
-            selection: Selection { range, ..selection.clone() },
+            selection: ProfileSelectionCriteria { range, ..selection.clone() },
             filter: SampleFilter { processes: filter.processes.clone(), ..SampleFilter::default() },
             go_pgo: None,
             shown: None,
@@ -89,7 +94,7 @@ impl ServiceSampleSumBuilder {
 
     /// Returns the query that selects the samples to add up, and that reads their symbols. Callers use it as the cache key of the result,
     /// and to plan what to fetch from each block.
-    pub fn query(&self) -> &Arc<PartialQuery> {
+    pub fn query_for_samples_to_sum(&self) -> &Arc<PartialQuery> {
         &self.query
     }
 
@@ -98,7 +103,7 @@ impl ServiceSampleSumBuilder {
         self.growing.lock().memory_bytes()
     }
 
-    /// Adds the samples of `source` to the sum. `query` must be [`Self::query`], or select the same rows of `source`.
+    /// Adds the samples of `source` to the sum. `query` must be [`Self::query_for_samples_to_sum`], or select the same rows of `source`.
     ///
     /// Whenever the sum exceeds its memory limit, the builder finishes it and starts an empty one. The sums that were finished in this way
     /// are returned.
@@ -106,18 +111,18 @@ impl ServiceSampleSumBuilder {
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     #[boxed]
-    pub async fn add(
+    pub async fn add_samples_and_return_full_sums(
         &self,
         source: &dyn ProfileSource,
         query: &PartialQuery,
-    ) -> Result<Vec<ServiceSampleSum>, SourceError> {
+    ) -> Result<Vec<SummedSamplesOfService>, ProfileSourceError> {
         let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
         let all = SampleFilter::default();
         let mut full = Vec::new();
         for partition in select_series(source, &series_filter).await? {
-            let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+            let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
             let mut stats = QueryStats::default();
             let sums = StackSums::with_partial_sums(symbols.stack_count());
             let values = sum_stacks(source, &partition, &series_filter, &all, sums, true, &mut stats).await?;
@@ -132,9 +137,9 @@ impl ServiceSampleSumBuilder {
         symbols: &dyn SymbolSource,
         mut values: Vec<(u32, i64)>,
         read: &QueryStats,
-    ) -> Option<ServiceSampleSum> {
+    ) -> Option<SummedSamplesOfService> {
         let mut growing = self.growing.lock();
-        growing.symbols.import_stacks_ignoring_builds(symbols, &mut values);
+        growing.symbols.import_stacks_ignoring_build_ids(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
         sums.resize(symbols.stack_count() as usize, 0);
         for (stack, value) in values {
@@ -146,9 +151,9 @@ impl ServiceSampleSumBuilder {
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the summed samples, and true if they include everything that was added. The flag is false if [`Self::add`] reached the
+    /// Returns the summed samples, and true if they include everything that was added. The flag is false if [`Self::add_samples_and_return_full_sums`] reached the
     /// memory limit, and has already returned some of the sums.
-    pub fn finish(&self) -> (ServiceSampleSum, bool) {
+    pub fn finish_and_report_if_complete(&self) -> (SummedSamplesOfService, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
         (growing.freeze(&self.series), is_whole)
@@ -160,7 +165,7 @@ impl GrowingSum {
         self.symbols.memory_bytes() + size_of_val(&self.sums[..])
     }
 
-    fn freeze(self, series: &Arc<[SeriesEntry]>) -> ServiceSampleSum {
+    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> SummedSamplesOfService {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
@@ -174,7 +179,7 @@ impl GrowingSum {
         }
         stacks.shrink_to_fit();
         values.shrink_to_fit();
-        ServiceSampleSum {
+        SummedSamplesOfService {
             series: Arc::clone(series),
             symbols: self.symbols.snapshot(),
             stacks,
@@ -184,17 +189,21 @@ impl GrowingSum {
     }
 }
 
-impl ServiceSampleSum {
+impl SummedSamplesOfService {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`ServiceSampleSumBuilder::new`].
+    /// that was passed to [`SummedSamplesOfServiceBuilder::new`].
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
-    pub async fn run_query(&self, query: &PartialQuery, cache: &QueryCache) -> Result<PartialAnswer, SourceError> {
+    pub async fn run_query(
+        &self,
+        query: &PartialQuery,
+        cache: &ResultCacheHandleForQuery,
+    ) -> Result<PartialResultWithStats, ProfileSourceError> {
         let mut query = query.clone();
         query.selection_mut().selector = Selector::all();
         query.sample_filter_mut().into_iter().for_each(|filter| filter.processes = None);
-        Ok(PartialAnswer { stats: self.stats.clone(), ..execute_cached(self, &query, cache).await? })
+        Ok(PartialResultWithStats { stats: self.stats.clone(), ..execute_cached(self, &query, cache).await? })
     }
 
     /// Returns the memory use of the sum, in bytes.
@@ -210,7 +219,7 @@ impl ServiceSampleSum {
     }
 }
 
-impl CacheValue for ServiceSampleSum {
+impl CacheableQueryResult for SummedSamplesOfService {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
@@ -219,13 +228,13 @@ impl CacheValue for ServiceSampleSum {
 /// These methods ignore their time range arguments. The summed samples appear as a single profile, which is in the time range of every
 /// query that runs on them.
 #[async_trait]
-impl ProfileSource for ServiceSampleSum {
+impl ProfileSource for SummedSamplesOfService {
     fn name(&self) -> String {
         "the sum of a service".to_owned()
     }
 
     fn partitions(&self) -> Vec<PartitionInfo> {
-        let SeriesEntry { labels, min_time, max_time } = &self.series[0];
+        let SeriesLabelsAndTimeRange { labels, min_time, max_time } = &self.series[0];
         vec![PartitionInfo {
             part: 0,
             rows_id: None,
@@ -237,7 +246,7 @@ impl ProfileSource for ServiceSampleSum {
         }]
     }
 
-    async fn series(&self, _: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, _: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         Ok(Arc::clone(&self.series))
     }
 
@@ -248,7 +257,7 @@ impl ProfileSource for ServiceSampleSum {
         _: TimestampNs,
         _: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         sink(0, &self.profile());
         Ok(())
     }
@@ -259,9 +268,9 @@ impl ProfileSource for ServiceSampleSum {
         _: &[u32],
         _: TimestampNs,
         _: TimestampNs,
-        _: SampleColumns,
+        _: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let profiles = &self.profile();
         let stacks = &self.stacks;
         let values = &self.values;
@@ -269,7 +278,7 @@ impl ProfileSource for ServiceSampleSum {
         Ok(())
     }
 
-    async fn symbols(&self, _: u32, _: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(&self, _: u32, _: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         Ok(Arc::new(self.symbols.clone()))
     }
 }

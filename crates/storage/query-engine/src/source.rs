@@ -7,10 +7,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_block::meta::Ulid;
 pub use flamelake_block::reader::BlockReader;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
-use flamelake_symbols::SymbolDetail;
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
 
 use crate::CacheKey;
@@ -50,7 +50,7 @@ pub struct PartitionInfo {
 
 /// An error from reading a block or an ingester's rows, or from running a query on them.
 #[derive(Debug, thiserror::Error)]
-pub enum SourceError {
+pub enum ProfileSourceError {
     /// A block is damaged or missing. The query can still be answered from the other blocks and the ingesters.
     #[error("cannot read the profile data of {name}: {reason}")]
     Damaged {
@@ -76,7 +76,7 @@ pub trait ProfileSource: Send + Sync {
     /// Returns the source's partitions.
     fn partitions(&self) -> Vec<PartitionInfo>;
     /// Returns the series of a partition.
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError>;
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError>;
     /// Passes the profiles of some series in `[from, to]` to `sink`.
     async fn profiles(
         &self,
@@ -85,7 +85,7 @@ pub trait ProfileSource: Send + Sync {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError>;
+    ) -> Result<(), ProfileSourceError>;
     /// Passes the samples of some series in `[from, to]` to `sink`.
     async fn samples(
         &self,
@@ -93,9 +93,9 @@ pub trait ProfileSource: Send + Sync {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError>;
+    ) -> Result<(), ProfileSourceError>;
     /// Passes samples to a caller that only adds them up by stack. Unlike `samples`, it omits span and trace ids. It may also pass a rollup
     /// (a precomputed sum) in place of several profiles of a series, and a rollup has no profile id.
     async fn summed(
@@ -105,8 +105,8 @@ pub trait ProfileSource: Send + Sync {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
-        self.samples(part, series, from, to, SampleColumns::default(), sink).await
+    ) -> Result<(), ProfileSourceError> {
+        self.samples(part, series, from, to, OptionalSampleColumnsToRead::default(), sink).await
     }
     /// Returns the underlying block, if queries may use its [precomputed sums](flamelake_block::sums). A view that hides some rows returns
     /// `None`, because those sums would include the hidden rows.
@@ -114,10 +114,10 @@ pub trait ProfileSource: Send + Sync {
         None
     }
     /// Returns the symbols of a partition.
-    async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError>;
+    async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError>;
     /// Returns the version of the uploaded debug information that [`symbols`](Self::symbols) uses to resolve function names, or `None` if
     /// it uses no uploaded information.
-    async fn debug_info_version(&self, _part: u32) -> Result<Option<CacheKey>, SourceError> {
+    async fn debug_info_version(&self, _part: u32) -> Result<Option<CacheKey>, ProfileSourceError> {
         Ok(None)
     }
     /// Calls `sink` with the name and source file of each function of a partition, in no particular order and possibly more than once.
@@ -125,22 +125,22 @@ pub trait ProfileSource: Send + Sync {
         &self,
         part: u32,
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
-    ) -> Result<(), SourceError> {
-        let symbols = self.symbols(part, SymbolDetail::Locations).await?;
+    ) -> Result<(), ProfileSourceError> {
+        let symbols = self.symbols(part, SymbolDetailLevel::Locations).await?;
         for_each_function(&*symbols, sink).await;
         Ok(())
     }
 }
 
 /// Calls `sink(name, file)` once for each function that a location refers to. Then calls it for each address that flame graphs show instead
-/// of a function name. The symbols must have been read with [`SymbolDetail::Locations`].
+/// of a function name. The symbols must have been read with [`SymbolDetailLevel::Locations`].
 pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send)) {
     let mut locations = IdSet::default();
     let mut functions = IdSet::default();
     let mut names = HashSet::new();
     let mut has_unnamed = false;
     for stack in 1..symbols.stack_count() {
-        if (stack as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
+        if (stack as usize).is_multiple_of(LOOP_ITERATIONS_BETWEEN_YIELDS) {
             yield_to_other_tasks().await;
         }
         let location = symbols.stack_location(stack);
@@ -159,7 +159,7 @@ pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'
         return;
     }
     for node in 1..symbols.function_node_count() {
-        if (node as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
+        if (node as usize).is_multiple_of(LOOP_ITERATIONS_BETWEEN_YIELDS) {
             yield_to_other_tasks().await;
         }
         let name = symbols.name(symbols.function_node_name(node));

@@ -11,10 +11,10 @@ use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolDetail, SymbolSource};
+use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolDetailLevel, SymbolSource};
 
 use crate::select::SelectedPartition;
-use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
+use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
 
 /// Estimated memory per function node, including its share of the stacks and names.
 const NODE_BYTES: usize = 12;
@@ -22,7 +22,7 @@ const NODE_BYTES: usize = 12;
 /// lacks more than one eighth of the partition's stacks.
 const GROWTH_SHARE: u32 = 8;
 
-impl CacheValue for FilteredSymbols {
+impl CacheableQueryResult for FilteredSymbols {
     fn own_bytes(&self) -> usize {
         self.stack_count() as usize * size_of::<u32>()
     }
@@ -47,10 +47,12 @@ pub(crate) async fn function_tree(
     partition: &SelectedPartition,
     filter: &SampleFilter,
     needs_names: bool,
-    cache: &QueryCache,
-) -> Result<Arc<dyn SymbolSource>, SourceError> {
-    let Some(stacks) = &filter.stacks else { return source.symbols(partition.part, SymbolDetail::Functions).await };
-    let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+    cache: &ResultCacheHandleForQuery,
+) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
+    let Some(stacks) = &filter.stacks else {
+        return source.symbols(partition.part, SymbolDetailLevel::Functions).await;
+    };
+    let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
     let granularity = (needs_names || !filter.call_site.is_empty()).then_some(stacks.granularity as u8);
     let key = symbols
         .table_id()
@@ -62,7 +64,7 @@ pub(crate) async fn function_tree(
     let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
     let tree = Arc::new(match granularity {
         Some(_) => FilteredSymbols::new(&matcher),
-        None => FilteredSymbols::without_names(&matcher),
+        None => FilteredSymbols::without_function_names(&matcher),
     });
     if let Some(key) = key {
         cache.insert(key, &tree);
@@ -72,7 +74,7 @@ pub(crate) async fn function_tree(
 
 /// Returns symbols that have a call trie (the tree of all call paths, in preorder). That is `symbols` itself if it has one, and otherwise a
 /// cached or newly built copy.
-pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCache) -> Arc<dyn SymbolSource> {
+pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &ResultCacheHandleForQuery) -> Arc<dyn SymbolSource> {
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }
 
@@ -80,14 +82,21 @@ pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCache) -> A
 /// symbols grow with most pushes, and building the tree pays off only if many queries share it.
 ///
 /// Returns `None` if the symbols already have that tree, or if a new one could not be cached.
-pub(crate) fn older_stacks_with_trie(symbols: &dyn SymbolSource, cache: &QueryCache) -> Option<Arc<dyn SymbolSource>> {
+pub(crate) fn older_stacks_with_trie(
+    symbols: &dyn SymbolSource,
+    cache: &ResultCacheHandleForQuery,
+) -> Option<Arc<dyn SymbolSource>> {
     symbols.table_id().filter(|_| symbols.trie().is_none())?;
     let stacks = symbols.stack_count();
     let nodes = symbols.function_node_count() as usize;
     cache.can_hold(nodes * NODE_BYTES).then(|| copy_with_trie(symbols, stacks - stacks / GROWTH_SHARE, cache))
 }
 
-fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCache) -> Arc<dyn SymbolSource> {
+fn copy_with_trie(
+    symbols: &dyn SymbolSource,
+    stacks_min: u32,
+    cache: &ResultCacheHandleForQuery,
+) -> Arc<dyn SymbolSource> {
     let key = symbols.table_id().map(|id| CacheKey::from_inputs(&id));
     let known = key.and_then(|key| cache.get::<FilteredSymbols>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() >= stacks_min) {
@@ -106,11 +115,13 @@ pub(crate) async fn match_locations<'a>(
     symbols: &'a dyn SymbolSource,
     stacks: &'a StackFilter,
     service: &'a str,
-) -> (LocationMatcher<'a>, MemoryReservation) {
-    let charge =
-        MemoryReservation::reserve(symbols.stack_count() as usize * LocationMatcher::WORKING_BYTES_PER_STACK).await;
-    let mut matcher = LocationMatcher::new(symbols, stacks, service);
-    while matcher.match_next_batch() {
+) -> (StackFilterLocationMatcher<'a>, MemoryReservation) {
+    let charge = MemoryReservation::reserve(
+        symbols.stack_count() as usize * StackFilterLocationMatcher::WORKING_BYTES_PER_STACK,
+    )
+    .await;
+    let mut matcher = StackFilterLocationMatcher::new(symbols, stacks, service);
+    while matcher.match_batch_and_report_if_more() {
         yield_to_other_tasks().await;
     }
     (matcher, charge)

@@ -3,14 +3,14 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-use flamelake_block::sums::QueryTimeCells;
+use flamelake_block::sums::QueryRangeInIntervals;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::{QueryStats, SampleFilter};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch};
 
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 use flamelake_runtime::yield_to_other_tasks;
 
 /// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#adding-up-samples).
@@ -185,7 +185,7 @@ pub(crate) async fn sum_stacks(
     mut sums: StackSums,
     positive: bool,
     stats: &mut QueryStats,
-) -> Result<StackSums, SourceError> {
+) -> Result<StackSums, ProfileSourceError> {
     let rows = RowFilter::new(filter);
     let mut in_range = true;
     let samples_before = stats.samples;
@@ -211,15 +211,20 @@ pub(crate) async fn read_samples(
     series: &[u32],
     filter: &SeriesFilter<'_>,
     range: RangeInclusive<TimestampNs>,
-    columns: Option<SampleColumns>,
+    columns: Option<OptionalSampleColumnsToRead>,
     sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-) -> Result<(), SourceError> {
+) -> Result<(), ProfileSourceError> {
     let (from, to) = range.into_inner();
     // Read the precomputed sums of the whole service first. `gaps` are the parts of the time range that they do not cover.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
-            Box::pin(block.read_service_rollups(part as u16, *first, QueryTimeCells::new(from, to, i64::MAX), sink))
-                .await?
+            Box::pin(block.read_service_rollups(
+                part as u16,
+                *first,
+                QueryRangeInIntervals::new(from, to, i64::MAX),
+                sink,
+            ))
+            .await?
         }
         _ => vec![(from, to)],
     };
@@ -236,9 +241,9 @@ pub(crate) async fn read_samples(
 }
 
 /// Returns the error for a stack id that the partition's symbols do not have.
-pub(crate) fn unknown_stack_error(source: &dyn ProfileSource) -> SourceError {
+pub(crate) fn unknown_stack_error(source: &dyn ProfileSource) -> ProfileSourceError {
     let reason = "the data is damaged: a sample refers to a stack id that is not in the symbol table".to_owned();
-    SourceError::Damaged { name: source.name(), reason, missing: false }
+    ProfileSourceError::Damaged { name: source.name(), reason, missing: false }
 }
 
 #[cfg(test)]

@@ -10,10 +10,10 @@ mod stack_filter;
 
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialAnswer, PartialQuery, PartialResult, PartialTimeSeries,
-    SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult, PartialResultWithStats,
+    PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TimeRange, TimestampMs, label_name};
@@ -41,24 +41,24 @@ fn profile(number: u8, time_ms: i64, labels: Labels, samples: &[(&str, i64)]) ->
     TestProfile { labels, time_ns: time_ms * 1_000_000, id: id(number), samples }
 }
 
-fn selection(selector: &str, start: i64, end: i64) -> Selection {
-    Selection {
+fn selection(selector: &str, start: i64, end: i64) -> ProfileSelectionCriteria {
+    ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(),
     }
 }
 
-fn untyped(selector: &str, start: i64, end: i64) -> Selection {
-    Selection { profile_type: None, ..selection(selector, start, end) }
+fn untyped(selector: &str, start: i64, end: i64) -> ProfileSelectionCriteria {
+    ProfileSelectionCriteria { profile_type: None, ..selection(selector, start, end) }
 }
 
-fn ask(profiles: &[TestProfile], query: &PartialQuery) -> PartialAnswer {
+fn ask(profiles: &[TestProfile], query: &PartialQuery) -> PartialResultWithStats {
     block_on(execute(&MemorySource::new(profiles), query)).unwrap()
 }
 
 /// Renders a tree result as sorted folded stacks, each with its self value.
-fn folded(answer: &PartialAnswer) -> Vec<String> {
+fn folded(answer: &PartialResultWithStats) -> Vec<String> {
     let PartialResult::Tree(tree) = &answer.result else { panic!("expected a tree: {answer:?}") };
     tree.folded_stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
 }
@@ -161,7 +161,7 @@ fn tree_query(selector: &str, filter: SampleFilter) -> PartialQuery {
     PartialQuery::Tree { selection: selection(selector, 0, 1_000_000), filter }
 }
 
-fn strings(answer: PartialAnswer) -> Vec<String> {
+fn strings(answer: PartialResultWithStats) -> Vec<String> {
     match answer.result {
         PartialResult::Strings(found) => found.into_iter().collect(),
         PartialResult::LabelSets(found) => found.iter().map(ToString::to_string).collect(),
@@ -178,7 +178,7 @@ fn fleet() -> Vec<TestProfile> {
         profile(
             5,
             200,
-            labels("a", CPU, &[("pod", "p1"), (label_name::STRIPPED_BY_SAMPLING, "true")]),
+            labels("a", CPU, &[("pod", "p1"), (label_name::STACKS_DROPPED_BY_SAMPLING, "true")]),
             &[("main", 999)],
         ),
     ]
@@ -394,7 +394,7 @@ fn dots(profiles: &[TestProfile], kind: HeatmapDotKind, group_by: &[&str]) -> Ve
         let pod = dot.labels.get("pod").unwrap_or("-");
         format!(" {}#{}/{}/{}={}{pod}", key.time.to_ms(), key.profile_id.0[15], key.span_id, key.trace_id[0], dot.value)
     };
-    let line = |group: &HeatmapDots| {
+    let line = |group: &HeatmapDotsForGroupByValues| {
         let values: Vec<&str> = group.group.iter().map(|value| value.as_deref().unwrap_or("-")).collect();
         format!("{}:{}", values.join(","), group.dots.iter().map(dot).collect::<String>())
     };
@@ -544,7 +544,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                 12 | 13 => {
                     let mut sample_labels = flamelake_model::process::SampleLabelNames::default();
                     (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
-                    PartialQuery::Coverage(flamelake_model::coverage::PushCoverageQuery {
+                    PartialQuery::Coverage(flamelake_model::coverage::PushTimesAndSumsQuery {
                         may_pool: true,
                         selection: typed,
                         profile_ids: Vec::new(),
@@ -566,7 +566,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
 }
 
 /// Renders an answer as canonical text, for comparisons.
-fn meaning(answer: &PartialAnswer) -> String {
+fn meaning(answer: &PartialResultWithStats) -> String {
     match &answer.result {
         PartialResult::Tree(_) => folded(answer).join("\n"),
         PartialResult::Pprof(bytes) => pprof_meaning(bytes).join("\n"),

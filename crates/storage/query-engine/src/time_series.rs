@@ -10,7 +10,7 @@ use std::collections::{HashMap, HashSet};
 use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
-use flamelake_model::rows::{ProfileRow, SeriesEntry};
+use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
 use flamelake_model::{Label, ProfileId, hourly, is_snapshot_series, is_snapshot_type};
 use foldhash::fast::RandomState;
 
@@ -23,7 +23,7 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
-use crate::{ProfileSource, QueryCache, SourceError};
+use crate::{ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
 use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one time series for each combination of `group_by` label values, sorted by those values.
@@ -31,9 +31,9 @@ pub(crate) async fn query_time_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     series_query: &TimeSeriesQuery,
-    cache: &QueryCache,
+    cache: &ResultCacheHandleForQuery,
     stats: &mut QueryStats,
-) -> Result<Vec<PartialTimeSeries>, SourceError> {
+) -> Result<Vec<PartialTimeSeries>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let mut buckets = Buckets::new(series_query);
     for partition in select_series(source, &filter).await? {
@@ -54,7 +54,7 @@ async fn sum_profiles(
     filter: &SeriesFilter<'_>,
     buckets: &mut Buckets<'_>,
     stats: &mut QueryStats,
-) -> Result<(), SourceError> {
+) -> Result<(), ProfileSourceError> {
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |series: u32, profiles: &[ProfileRow]| {
             stats.profiles += profiles.len() as u64;
@@ -74,10 +74,10 @@ async fn sum_samples(
     partition: &SelectedPartition,
     filter: &SeriesFilter<'_>,
     sample_filter: &SampleFilter,
-    cache: &QueryCache,
+    cache: &ResultCacheHandleForQuery,
     buckets: &mut Buckets<'_>,
     stats: &mut QueryStats,
-) -> Result<(), SourceError> {
+) -> Result<(), ProfileSourceError> {
     let symbols = function_tree(source, partition, sample_filter, false, cache).await?;
     let site = CallSite::resolve(&*symbols, &sample_filter.call_site);
     if site.rejects_all() {
@@ -119,7 +119,7 @@ struct Buckets<'a> {
     groups: HashMap<Vec<Option<String>>, usize>,
     points: Vec<GroupPoints>,
     /// The series of the current partition.
-    entries: std::sync::Arc<[SeriesEntry]>,
+    entries: std::sync::Arc<[SeriesLabelsAndTimeRange]>,
     /// For each selected series, the index of its combination of `group_by` label values.
     group_of: HashMap<u32, usize, RandomState>,
     /// For each selected series that a sampling rule has kept, the annotation that names the rule.
@@ -163,7 +163,7 @@ impl<'a> Buckets<'a> {
     /// Assigns the partition's series to groups.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.entries = partition.entries.clone();
-        self.is_hourly = hourly::is_hourly_sum(&self.entries[0].labels);
+        self.is_hourly = hourly::is_series_of_hourly_sums(&self.entries[0].labels);
         self.group_of.clear();
         self.annotation_of.clear();
         self.states.clear();
@@ -203,7 +203,7 @@ impl<'a> Buckets<'a> {
         }
     }
 
-    fn check(&self) -> Result<(), SourceError> {
+    fn check(&self) -> Result<(), ProfileSourceError> {
         check_points(self.points.iter().map(GroupPoints::len).sum())?;
         check_exemplar_candidates(self.points.iter().map(GroupPoints::candidate_count).sum())
     }

@@ -2,15 +2,15 @@
 //! of unmerged trees, or a table of functions.
 
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::function_sums::FunctionSums;
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::query::QueryStats;
-use flamelake_model::top_k::{SourceTree, TopKRequest, TreeSet};
+use flamelake_model::top_k::{CallTreeOfDataSource, CallTreeSet, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;
-use crate::{SourceError, bounds};
+use crate::{ProfileSourceError, bounds};
 
 /// Builds the result of one flame graph or function table query, by combining the summed samples of all selected partitions. Only samples
 /// with a positive value are included.
@@ -21,9 +21,9 @@ pub(crate) struct TreeReader<'a> {
 
 impl TreeReader<'_> {
     /// Merges all partitions into one complete call tree of function names.
-    pub(crate) async fn read_tree(self) -> Result<Tree, SourceError> {
+    pub(crate) async fn read_tree(self) -> Result<Tree, ProfileSourceError> {
         let mut all = Tree::default();
-        let mut add = |tree: SourceTree| {
+        let mut add = |tree: CallTreeOfDataSource| {
             tree.merge_into(&mut all);
             all.memory_bytes()
         };
@@ -33,8 +33,8 @@ impl TreeReader<'_> {
 
     /// Returns the call trees of all partitions as a set of separate trees. Merging them by function name is expensive, so it is postponed
     /// unless memory is short.
-    pub(crate) async fn read_tree_set(self, demand: &TopKRequest) -> Result<TreeSet, SourceError> {
-        let mut all = TreeSet::new(demand.clone());
+    pub(crate) async fn read_tree_set(self, demand: &HeaviestNodesRequest) -> Result<CallTreeSet, ProfileSourceError> {
+        let mut all = CallTreeSet::new(demand.clone());
         let bytes_max =
             if QueryMemoryAccount::current().should_save_memory() { 0 } else { bounds::process_bounds().tree_bytes };
         let mut add = |tree| {
@@ -46,31 +46,37 @@ impl TreeReader<'_> {
     }
 
     /// Returns the self value and the total of each selected function.
-    pub(crate) async fn read_function_sums(self, functions: &FunctionSelector) -> Result<FunctionSums, SourceError> {
+    pub(crate) async fn read_function_sums(
+        self,
+        functions: &FunctionSelector,
+    ) -> Result<SelfAndTotalByFunction, ProfileSourceError> {
         // Keep `tables` ordered so that each table is less than half as long as the one before it, by merging tables of similar size.
         // Merging every service directly into one long table would take quadratic time.
-        let mut tables = Vec::<FunctionSums>::new();
-        let mut add = |tree: SourceTree| {
+        let mut tables = Vec::<SelfAndTotalByFunction>::new();
+        let mut add = |tree: CallTreeOfDataSource| {
             let mut table = tree.function_sums(functions);
             while let Some(earlier) = tables.pop_if(|earlier| earlier.len() <= 2 * table.len()) {
                 table.merge(earlier);
             }
             tables.push(table);
-            2 * tables.iter().map(FunctionSums::memory_bytes).sum::<usize>()
+            2 * tables.iter().map(SelfAndTotalByFunction::memory_bytes).sum::<usize>()
         };
         self.each_tree(&mut add).await?;
-        let mut all = FunctionSums::default();
+        let mut all = SelfAndTotalByFunction::default();
         tables.into_iter().rev().for_each(|table| all.merge(table));
         bounds::check_function_points(all.len())?;
         Ok(all)
     }
 
     /// Passes the trees of all partitions to `add`, which returns the memory of the answer so far.
-    async fn each_tree(self, add: &mut (dyn FnMut(SourceTree) -> usize + Send)) -> Result<(), SourceError> {
+    async fn each_tree(
+        self,
+        add: &mut (dyn FnMut(CallTreeOfDataSource) -> usize + Send),
+    ) -> Result<(), ProfileSourceError> {
         let mut charge = MemoryReservation::empty();
         for partition in self.sums.select_partitions().await? {
             for tree in self.sums.read_trees(&partition, self.stats).await? {
-                charge.set(add(tree)).await;
+                charge.resize_to_bytes(add(tree)).await;
             }
             yield_to_other_tasks().await;
         }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, BlockWriter, block_folder};
+use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, block_folder};
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{
-    FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialQuery, PartialResult, SampleFilter, Selection,
+    FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery, PartialResult, ProfileSelectionCriteria,
+    SampleFilter,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
@@ -18,7 +19,7 @@ use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, Times
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::execute;
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::{FrameBuilder, seeded_rng};
+use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -31,15 +32,15 @@ const SERIES: usize = 3;
 const PROFILES: i64 = 600;
 
 fn partition(random: &mut StdRng) -> PartitionRows {
-    let mut frame = FrameBuilder::cpu("shop");
+    let mut frame = ProfileFrameBuilder::cpu("shop");
     for _ in 0..30 {
         let depth = random.random_range(1..6);
         let stack: Vec<String> = (0..depth).map(|_| format!("f{}", random.random_range(0..6))).collect();
-        frame = frame.stack(&stack.join(";"), &[1]);
+        frame = frame.add_sample(&stack.join(";"), &[1]);
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame.build(), &mut stacks);
+    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
     stacks.sort_unstable();
     stacks.dedup();
     let series = (0..SERIES).map(|pod| series(pod, &stacks, random)).collect();
@@ -82,7 +83,8 @@ async fn reader(rows: PartitionRows, with_rollups: bool) -> BlockReader {
     writer.write_partition(rows).unwrap();
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let block = writer.finish(BlockIdentity { ulid, tenant: tenant.clone(), level: 1, log_ranges, sources }).unwrap();
+    let block =
+        writer.finish(BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 1, log_ranges, sources }).unwrap();
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
         bucket.put(&format!("{}{name}", block_folder(&tenant, ulid)), bytes).await.unwrap();
@@ -92,7 +94,7 @@ async fn reader(rows: PartitionRows, with_rollups: bool) -> BlockReader {
 
 fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> PartialQuery {
     PartialQuery::FunctionSeries(FunctionSeriesQuery {
-        selection: Selection {
+        selection: ProfileSelectionCriteria {
             profile_type: Some(ProfileType::parse(CPU).unwrap()),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(start_ms), TimestampMs(start_ms + minutes * MINUTE_MS)).unwrap(),
@@ -104,7 +106,7 @@ fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> 
     })
 }
 
-async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeries, u64) {
+async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeriesResult, u64) {
     let answer = execute(reader, query).await.unwrap();
     let PartialResult::FunctionSeries(series) = answer.result else { panic!("functions") };
     (series, answer.stats.samples)
@@ -114,7 +116,7 @@ async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeries, u64
 async fn a_block_lists_its_functions_without_reading_samples() {
     let reader = reader(partition(&mut seeded_rng("a_block_lists_its_functions")), false).await;
     let query = PartialQuery::Functions(FunctionSearchQuery {
-        selection: Selection {
+        selection: ProfileSelectionCriteria {
             profile_type: None,
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + MINUTE_MS)).unwrap(),

@@ -5,20 +5,20 @@ use std::hint::black_box;
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 /// Builds a profile frame with this number of stacks, about 20 calls deep, from 600 functions.
 fn frame(stacks: usize) -> ProfileFrame {
     let mut random = StdRng::seed_from_u64(1);
-    let mut builder = FrameBuilder::cpu("bench").start_series(&[]);
+    let mut builder = ProfileFrameBuilder::cpu("bench").start_series(&[]);
     for _ in 0..stacks {
         let depth = random.random_range(5..35);
         let stack: Vec<String> = (0..depth)
             .map(|level| format!("package/path.Function{}", level * 17 + random.random_range(0..6_u32)))
             .collect();
-        builder = builder.stack(&stack.join(";"), &[1]);
+        builder = builder.add_sample(&stack.join(";"), &[1]);
     }
     builder.build()
 }
@@ -29,14 +29,16 @@ fn intern(criterion: &mut Criterion) {
     criterion.bench_function("intern/cold", |bencher| {
         bencher.iter_batched(
             SymbolTable::new,
-            |mut table| table.intern_frame(black_box(&frame), &mut out),
+            |mut table| table.intern_symbols_of_profile(black_box(&frame), &mut out),
             BatchSize::LargeInput,
         );
     });
     let mut table = SymbolTable::new();
     let mut out = Vec::new();
-    table.intern_frame(&frame, &mut out);
-    criterion.bench_function("intern/warm", |bencher| bencher.iter(|| table.intern_frame(black_box(&frame), &mut out)));
+    table.intern_symbols_of_profile(&frame, &mut out);
+    criterion.bench_function("intern/warm", |bencher| {
+        bencher.iter(|| table.intern_symbols_of_profile(black_box(&frame), &mut out))
+    });
     criterion.bench_function("intern/snapshot", |bencher| bencher.iter(|| black_box(table.snapshot())));
 }
 
@@ -50,7 +52,7 @@ fn growth(criterion: &mut Criterion) {
             bencher.iter_batched(
                 SymbolTable::new,
                 |mut table| {
-                    table.intern_frame(black_box(&frame), &mut out);
+                    table.intern_symbols_of_profile(black_box(&frame), &mut out);
                     table
                 },
                 BatchSize::LargeInput,

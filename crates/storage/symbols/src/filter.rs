@@ -15,5 +15,5 @@ mod locations;
 mod stacks;
 mod tree;
 
-pub use self::locations::LocationMatcher;
+pub use self::locations::StackFilterLocationMatcher;
 pub use self::tree::FilteredSymbols;

@@ -10,8 +10,10 @@ mod interner;
 mod append;
 mod filter;
 
-pub use filter::{FilteredSymbols, LocationMatcher};
+pub use filter::{FilteredSymbols, StackFilterLocationMatcher};
 pub use flamelake_pprof::name_unsymbolised_frame;
 pub use snapshot::SymbolSnapshot;
-pub use source::{FunctionView, LineView, LocationView, MappingView, SymbolDetail, SymbolSource, SymbolTableId};
-pub use table::{NATIVE_BUILD_IDS_MAX, SymbolTable};
+pub use source::{
+    FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,
+};
+pub use table::{SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};

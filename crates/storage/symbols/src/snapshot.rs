@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::append::{AppendSlices, AppendText, AppendVec, Span};
-use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, SymbolTableId};
+use crate::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId};
 
 /// A function. Its strings are stored as string ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -57,7 +57,7 @@ pub(crate) struct Rows {
     pub(crate) strings: AppendVec<Span>,
     pub(crate) functions: AppendVec<FunctionRow>,
     pub(crate) mappings: AppendVec<MappingRow>,
-    pub(crate) lines: AppendSlices<LineView>,
+    pub(crate) lines: AppendSlices<FunctionAndLineNumber>,
     pub(crate) locations: AppendVec<LocationRow>,
     pub(crate) stacks: AppendVec<StackNode>,
     pub(crate) function_nodes: AppendVec<FunctionNode>,

@@ -20,7 +20,7 @@ pub struct FunctionView<'a> {
 
 /// One (possibly inlined) frame of a location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct LineView {
+pub struct FunctionAndLineNumber {
     /// The function's id in the [`SymbolSource`] that returned this line.
     pub function: u32,
     /// Line number.
@@ -37,7 +37,7 @@ pub struct LocationView<'a> {
     /// pprof's `is_folded`: several symbols share this address, for example after identical code folding.
     pub is_folded: bool,
     /// The frames at this location, with the innermost inlined function first.
-    pub lines: &'a [LineView],
+    pub lines: &'a [FunctionAndLineNumber],
 }
 
 /// A binary that is mapped into memory. The fields are those of pprof.
@@ -57,7 +57,7 @@ pub struct MappingView<'a> {
 
 /// Which symbols a reader needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SymbolDetail {
+pub enum SymbolDetailLevel {
     /// The function tree and its names, which are enough for flame graphs.
     Functions,
     /// Everything that a pprof export needs: the function tree, and also the location tree, locations, functions and mappings. If symbols
@@ -120,10 +120,10 @@ pub trait SymbolSource: Send + Sync {
     fn table_id(&self) -> Option<SymbolTableId> {
         None
     }
-    /// Looks up a location. Requires [`SymbolDetail::Locations`].
+    /// Looks up a location. Requires [`SymbolDetailLevel::Locations`].
     fn location(&self, location: u32) -> LocationView<'_>;
-    /// Looks up a function. Requires [`SymbolDetail::Locations`].
+    /// Looks up a function. Requires [`SymbolDetailLevel::Locations`].
     fn function(&self, function: u32) -> FunctionView<'_>;
-    /// Looks up a mapping. Requires [`SymbolDetail::Locations`].
+    /// Looks up a mapping. Requires [`SymbolDetailLevel::Locations`].
     fn mapping(&self, mapping: u32) -> MappingView<'_>;
 }

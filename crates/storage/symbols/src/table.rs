@@ -16,12 +16,12 @@ use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
-use crate::{LineView, SymbolSnapshot};
+use crate::{FunctionAndLineNumber, SymbolSnapshot};
 
 /// The id of the empty stack, which is the root of both the location tree and the function tree.
 const ROOT: u32 = 0;
 /// Maximum number of build ids that a partition records for later symbolisation.
-pub const NATIVE_BUILD_IDS_MAX: usize = 1024;
+pub const UNSYMBOLISED_BUILD_IDS_MAX: usize = 1024;
 /// Number of stacks that are interned together, chosen so that their locations fit in the CPU's L1 cache.
 const BATCH_STACKS: usize = 64;
 /// Marks an id of an incoming profile that has not been translated to an id of the table yet.
@@ -72,7 +72,7 @@ struct Scratch {
     functions: Vec<u32>,
     mappings: Vec<u32>,
     locations: Vec<u32>,
-    lines: Vec<LineView>,
+    lines: Vec<FunctionAndLineNumber>,
 }
 
 impl Default for SymbolTable {
@@ -92,7 +92,7 @@ impl SymbolTable {
 
     /// Interns all symbols of one encoded profile (`frame`), and sets `table_stack_ids[i]` to the table's id for the profile's stack `i`.
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern_frame(&mut self, frame: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
+    pub fn intern_symbols_of_profile(&mut self, frame: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
         self.scratch.start(frame);
         self.intern_locations(frame);
         table_stack_ids.clear();
@@ -112,8 +112,8 @@ impl SymbolTable {
     }
 
     /// Returns the build ids of the binaries that have unsymbolised locations (addresses without a function), exactly as the profiles
-    /// spelled them. There are at most [`NATIVE_BUILD_IDS_MAX`].
-    pub fn native_build_ids(&self) -> impl Iterator<Item = &str> {
+    /// spelled them. There are at most [`UNSYMBOLISED_BUILD_IDS_MAX`].
+    pub fn build_ids_of_unsymbolised_binaries(&self) -> impl Iterator<Item = &str> {
         self.index.native_build_ids.iter().map(|id| self.rows.string(*id))
     }
 
@@ -222,7 +222,14 @@ impl Index {
         found.unwrap_or_else(|| self.function_nodes.push(&mut rows.function_nodes, FunctionNode { parent, name }))
     }
 
-    fn location(&mut self, rows: &mut Rows, mapping: u32, address: u64, is_folded: bool, lines: &[LineView]) -> u32 {
+    fn location(
+        &mut self,
+        rows: &mut Rows,
+        mapping: u32,
+        address: u64,
+        is_folded: bool,
+        lines: &[FunctionAndLineNumber],
+    ) -> u32 {
         let hash = self.locations.hash((mapping, address, is_folded, lines));
         let same = |id| {
             let row = rows.locations.get(id);
@@ -300,7 +307,7 @@ impl LocationNames {
 
 fn record_native_build_id(known: &mut Vec<u32>, rows: &Rows, mapping: u32) {
     let build_id = rows.mappings.get(mapping).build_id;
-    if known.len() < NATIVE_BUILD_IDS_MAX && !rows.string(build_id).is_empty() && !known.contains(&build_id) {
+    if known.len() < UNSYMBOLISED_BUILD_IDS_MAX && !rows.string(build_id).is_empty() && !known.contains(&build_id) {
         known.push(build_id);
     }
 }
@@ -330,7 +337,7 @@ impl Scratch {
         self.lines.clear();
         for line in lines {
             let function = self.function(frame, line.function, rows, index);
-            self.lines.push(LineView { function, line: line.line });
+            self.lines.push(FunctionAndLineNumber { function, line: line.line });
         }
     }
 
@@ -380,6 +387,6 @@ impl Scratch {
     fn memory_bytes(&self) -> usize {
         let ids = [&self.strings, &self.functions, &self.mappings, &self.locations];
         ids.iter().map(|ids| ids.capacity() * size_of::<u32>()).sum::<usize>()
-            + self.lines.capacity() * size_of::<LineView>()
+            + self.lines.capacity() * size_of::<FunctionAndLineNumber>()
     }
 }

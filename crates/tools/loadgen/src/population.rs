@@ -174,7 +174,7 @@ mod tests {
     fn population(size: usize) -> CpuPopulation {
         let stacks = [("main;idle", 2), ("main;a;sort;less", 1), ("main;b;sort;swap", 1)];
         let profile =
-            stacks.iter().fold(ProfileBuilder::cpu(), |profile, (stack, value)| profile.stack(stack, &[*value]));
+            stacks.iter().fold(ProfileBuilder::cpu(), |profile, (stack, value)| profile.add_sample(stack, &[*value]));
         CpuPopulation::new(
             Recording::decode(&profile.encode_uncompressed()).unwrap(),
             size,

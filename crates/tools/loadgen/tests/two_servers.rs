@@ -63,7 +63,8 @@ async fn both_servers_return_the_whole_load_and_are_compared() {
     let reference = Server::start(folder.path().join("b"));
     ours.wait_until_ready().await;
     reference.wait_until_ready().await;
-    let recording = flamelake_testkit::package_dir().join("../../../integration-tests/testdata/profiles/go-cpu.pb.gz");
+    let recording =
+        flamelake_testkit::cargo_package_dir().join("../../../integration-tests/testdata/profiles/go-cpu.pb.gz");
     let json = folder.path().join("report.json");
     let output = Command::new(LOADGEN)
         .args(ours.flags(""))

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::routes::Route;
 
 /// Builds the document. It fails if a route names a type that does not exist.
-pub fn build_document() -> anyhow::Result<Value> {
+pub fn build_openapi_document() -> anyhow::Result<Value> {
     let mut document: Value = serde_yaml_ng::from_str(include_str!("../routes.yaml"))?;
     let mut schemas = types::describe_types();
     let mut paths = json!({});
@@ -45,8 +45,8 @@ pub fn build_document() -> anyhow::Result<Value> {
 mod tests {
     #[test]
     fn the_served_document_is_that_of_the_types() {
-        let text = format!("{:#}\n", super::build_document().unwrap());
-        let folder = flamelake_testkit::package_dir();
-        flamelake_testkit::assert_golden(&folder, "../../server/flamelake/openapi.json", &text);
+        let text = format!("{:#}\n", super::build_openapi_document().unwrap());
+        let folder = flamelake_testkit::cargo_package_dir();
+        flamelake_testkit::assert_matches_golden_file(&folder, "../../server/flamelake/openapi.json", &text);
     }
 }

@@ -2,8 +2,8 @@
 
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::finding::{FindingList, ReleaseList};
-use flamelake_analysis::overview::{EmptyReason, Overview, TraceReport};
-use flamelake_analysis::report::{KindList, Report};
+use flamelake_analysis::overview::{EmptyResultReason, ServiceOverviewResponse, TraceReport};
+use flamelake_analysis::report::{AggregatedProfileReport, MeasurementKindList};
 use flamelake_wire::{ServerError, admin, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
@@ -24,16 +24,16 @@ pub(crate) fn describe_types() -> Map<String, Value> {
     // Describe requests and responses separately. A field with a default is optional in a request, but always present
     // in a response.
     let mut schemas = describe!(for_deserialize:
-        compare::CompareRequest, deletes::DeleteBody, admin::TenantPatch, admin::TokenRequest, cluster::ForgetForm, admin::AdminParameters,
-        admin::PutParameters, admin::RevokeParameters, parameters::ReadingsParameters, parameters::SampleParameters, parameters::FunctionSearchParameters,
-        parameters::FindingParameters, admin::SessionRequest
+        compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberForm, admin::AdminQueryParameters,
+        admin::PutTenantOrTokenParameters, admin::RevokeTokenParameters, parameters::ProfileReportParameters, parameters::SampleFilterParameters, parameters::FunctionSearchParameters,
+        parameters::FindingParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ServerError, Report, KindList, Comparison, FindingList, ReleaseList, Overview, TraceReport, EmptyReason,
-        functions::FunctionList, functions::FunctionTimeline,
-        pushes::IngestResponse, pushes::RefusalList, pushes::CostList, pushes::Cardinality, deletes::DeleteList, admin::TenantList,
-        admin::Tenant, admin::Token, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::LimitValues, admin::SenderList,
-        admin::ChangeList, admin::Repair, admin::Session, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
+        ServerError, AggregatedProfileReport, MeasurementKindList, Comparison, FindingList, ReleaseList, ServiceOverviewResponse, TraceReport, EmptyResultReason,
+        functions::FunctionSearchResponse, functions::FunctionTimeline,
+        pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
+        admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::RefusedSenderList,
+        admin::AdminChangeList, admin::AdminRepairResponse, admin::CreatedSessionToken, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
     ));
     schemas
 }

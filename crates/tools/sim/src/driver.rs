@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_api::roles::AppendRequest;
 use flamelake_model::TenantId;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use http::StatusCode;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -571,7 +571,7 @@ impl Driver {
         let request = delete.request(Layout(self.world.seed()));
         self.ledger.lock().record_delete(delete);
         // Ignore the response, which can be lost. The checks read the delete's progress from the object store instead.
-        self.processes[process].spawn(async move { drop(compactor.create_delete(&tenant, &request).await) });
+        self.processes[process].spawn(async move { drop(compactor.create_delete_request(&tenant, &request).await) });
         self.world.wake(process);
     }
 
@@ -691,7 +691,7 @@ impl Driver {
 
 /// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies this profile in query results.
 fn frame(layout: Layout, name: &str, number: u32, service: &str) -> Bytes {
-    let frame = FrameBuilder::cpu(&layout.service(service, number))
+    let frame = ProfileFrameBuilder::cpu(&layout.service(service, number))
         .folded_stacks(&format!("main;{name} 1"))
         .id_from_number(u128::from(number));
     let mut bytes = Vec::new();

@@ -28,4 +28,4 @@ mod driver;
 
 pub use driver::{run_simulation, run_simulation_with_trace};
 pub use plant::PlantedBug;
-pub use report::{CommitCounts, SimulationReport};
+pub use report::{CatalogCommitCounts, SimulationReport};

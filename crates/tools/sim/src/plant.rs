@@ -10,10 +10,10 @@ use bytes::Bytes;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, OpenLogMark, StoredCommit};
-use flamelake_journal::log::{OldLog, SegmentPutError, SegmentStream, WritableLog};
+use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedLogMarker};
+use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
-use flamelake_model::query::PartialAnswer;
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
@@ -42,7 +42,7 @@ pub enum PlantedBug {
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
     /// An ingester fails to record in the catalog that its write-ahead log holds unflushed rows of the tenant. Its commit omits that entry,
-    /// the `OpenLogMark`.
+    /// the `UnflushedLogMarker`.
     MissingMark,
 }
 
@@ -90,7 +90,10 @@ impl PlantedBug {
             return bytes;
         }
         let Ok(mut stored) = StoredCommit::parse(&bytes) else { return bytes };
-        stored.commit.covered.retain(|key, _| OpenLogMark::from_key(key).is_some() != (self == Self::MissingMark));
+        stored
+            .commit
+            .covered
+            .retain(|key, _| UnflushedLogMarker::from_key(key).is_some() != (self == Self::MissingMark));
         stored.to_bytes().into()
     }
 
@@ -171,7 +174,7 @@ impl LogStore for PlantedLogs {
         Ok(Box::new(EagerLog { log, clock: Arc::clone(self.clock()), last: Arc::default() }))
     }
 
-    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn ReplayableLog>, JournalError> {
         let old = self.logs.open_old(log).await?;
         let lags = self.plant == PlantedBug::OpenLogLags;
         Ok(if lags { Box::new(LaggingLog { old, is_sealed: AtomicBool::new(false) }) } else { old })
@@ -218,12 +221,12 @@ impl WritableLog for EagerLog {
 }
 
 struct LaggingLog {
-    old: Box<dyn OldLog>,
+    old: Box<dyn ReplayableLog>,
     is_sealed: AtomicBool,
 }
 
 #[async_trait]
-impl OldLog for LaggingLog {
+impl ReplayableLog for LaggingLog {
     async fn seal(&self) -> Result<u64, JournalError> {
         let last = self.old.seal().await?;
         self.is_sealed.store(true, Ordering::Relaxed);
@@ -260,11 +263,11 @@ impl IngesterAppendApi for WatermarkIgnoringIngester {
 
 #[async_trait]
 impl IngesterQueryApi for WatermarkIgnoringIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.0.query(IngesterQuery { watermarks: Vec::new(), ..request }).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.0.query_for(missing, request).await
     }
 }

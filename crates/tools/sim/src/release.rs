@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ClusterMemberHandle, IngesterQueryApi, IngesterSet, IngestersForQueries};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQueryApi, IngestersForQueries};
 use flamelake_config::ByteSize;
 use flamelake_distributor::DistributorConfig;
 use flamelake_model::StatusError;
@@ -55,8 +55,8 @@ struct IgnoringMarks(Arc<dyn IngestersForQueries>);
 
 #[async_trait]
 impl IngestersForQueries for IgnoringMarks {
-    fn all(&self) -> IngesterSet {
-        IngesterSet { marking: BTreeSet::new(), ..self.0.all() }
+    fn all(&self) -> IngesterMembershipSnapshot {
+        IngesterMembershipSnapshot { marking: BTreeSet::new(), ..self.0.all() }
     }
 
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError> {

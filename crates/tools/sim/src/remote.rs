@@ -8,10 +8,10 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi, StoreGatewayApi,
 };
-use flamelake_cluster::{KnownIngester, MemberConnector, RingView};
-use flamelake_model::query::PartialAnswer;
+use flamelake_cluster::{KnownIngester, MemberConnector, VersionedIngesterList};
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_ring::Member;
+use flamelake_ring::ClusterMemberRecord;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::oneshot;
 
@@ -47,11 +47,11 @@ impl MemberConnector for SimRemote {
     }
 
     /// Never called, because each simulated querier reads blocks through a store-gateway in its own process.
-    fn gateway(&self, _: &Member) -> Arc<dyn StoreGatewayApi> {
+    fn gateway(&self, _: &ClusterMemberRecord) -> Arc<dyn StoreGatewayApi> {
         unreachable!("no member of a simulation registers as a store-gateway")
     }
 
-    async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
+    async fn wait_for_epoch(&self, member: &ClusterMemberRecord, epoch: u64) -> Result<u64, StatusError> {
         let noted = move |service: PeerApis| async move {
             let Some((ring, clock)) = service.ring else {
                 return Err(StatusError::unavailable(
@@ -60,22 +60,22 @@ impl MemberConnector for SimRemote {
             };
             tokio::select! {
                 biased;
-                _ = ring.wait_for_snapshot(|snapshot| snapshot.epoch() >= epoch) => {}
+                _ = ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= epoch) => {}
                 () = clock.sleep(NOTE_WITHIN) => {}
             }
-            Ok(ring.epoch())
+            Ok(ring.member_list_version())
         };
         self.call("note", member.id.as_str(), &member.address, noted).await
     }
 
-    async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
+    async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError> {
         let view = |service: PeerApis| async move {
             let (ring, _) = service.ring.ok_or_else(|| {
                 StatusError::unavailable(
                     "the simulated process that received this request is still starting: try again",
                 )
             })?;
-            Ok(RingView::from_snapshot(&ring.snapshot()))
+            Ok(VersionedIngesterList::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await
     }
@@ -170,11 +170,11 @@ impl IngesterAppendApi for RemoteIngester {
 
 #[async_trait]
 impl IngesterQueryApi for RemoteIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.call("query", |ingester| async move { ingester.query(request).await }).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let world = &self.remote.world;
         if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
             return Err(StatusError::unimplemented(

@@ -32,13 +32,13 @@ pub struct SimulationReport {
     /// How often an ingester answered a query in place of an unreachable ingester, by reading that ingester's write-ahead log.
     pub stand_in_answers: u64,
     /// Counts of the catalog commits of the run, by kind.
-    pub written: CommitCounts,
+    pub written: CatalogCommitCounts,
 }
 
 /// Counts of the catalog commits that the object store has accepted, by kind. Tests use them to check that the simulation really exercises
 /// upgrades, splits, deletes and repairs.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct CommitCounts {
+pub struct CatalogCommitCounts {
     /// Whether any commit had format 2.
     pub has_format_2: bool,
     /// The number of commits that upgraded a catalog from format 1.
@@ -53,7 +53,7 @@ pub struct CommitCounts {
     pub repairs: u64,
 }
 
-impl CommitCounts {
+impl CatalogCommitCounts {
     pub(crate) fn count(&mut self, key: &str, bytes: &[u8]) {
         if !key.contains("/catalog/0") {
             return;

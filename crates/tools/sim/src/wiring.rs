@@ -9,14 +9,14 @@ use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogConfig, CatalogStore};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, ProcessLifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_distributor::{DistributorCount, RouteDeps, RoutedIngesters};
+use flamelake_distributor::{DistributorCount, IngesterRouter, IngesterRouterDeps};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_querier::{Querier, QuerierConfig, QuerierDeps};
-use flamelake_ring::{MemberId, MemberIdentity, Ring, RingConfig, RingDeps, Role};
-use flamelake_rpc::Tenancy;
+use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
+use flamelake_rpc::TenancyMode;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::format_error_chain;
 use flamelake_runtime::memory::MemoryPressure;
@@ -82,7 +82,8 @@ impl ProcessContext {
             attempt_timeout: Duration::from_millis(900),
             ..RetryPolicy::default()
         };
-        let bucket = Bucket::from_store(store, retry, BucketDeps::new(Arc::clone(&self.clock), &registry));
+        let bucket =
+            Bucket::from_store(store, retry, BucketClockAndMetricsRegistry::new(Arc::clone(&self.clock), &registry));
         let config = CatalogConfig {
             delete_delay: DELETE_DELAY,
             orphan_grace: ORPHAN_GRACE,
@@ -96,7 +97,7 @@ impl ProcessContext {
         Storage { bucket, catalog, registry }
     }
 
-    async fn cluster(&self, roles: &[Role]) -> Result<Arc<Cluster>, String> {
+    async fn cluster(&self, roles: &[ClusterRole]) -> Result<Arc<Cluster>, String> {
         let config = RingConfig {
             tokens: 4,
             lease_ttl: LEASE_TTL,
@@ -111,7 +112,7 @@ impl ProcessContext {
             clock: Arc::clone(&self.clock),
         };
         let deps = RingDeps { clock: Arc::clone(&self.clock), registry: Registry::new() };
-        let ring = Ring::with_store(Arc::new(etcd), config, deps).await.map_err(text)?;
+        let ring = Ring::open_with_member_store(Arc::new(etcd), config, deps).await.map_err(text)?;
         let now_ms = u64::try_from(self.clock.unix_nanos() / 1_000_000).unwrap_or(0);
         let instance = MemberIdentity {
             id: MemberId::parse(&self.name)?,
@@ -119,8 +120,8 @@ impl ProcessContext {
             roles: roles.to_vec(),
             address: self.address.clone(),
             zone: String::new(),
-            log_url: roles.contains(&Role::Ingester).then(|| "bucket".to_owned()),
-            opens_marks: roles.contains(&Role::Ingester) && self.release == Release::Current,
+            log_url: roles.contains(&ClusterRole::Ingester).then(|| "bucket".to_owned()),
+            opens_marks: roles.contains(&ClusterRole::Ingester) && self.release == Release::Current,
             storage_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
             reads_format: (self.release == Release::Current).then_some(CATALOG_FORMAT_MAX),
         };
@@ -144,7 +145,7 @@ impl ProcessContext {
     /// Runs an ingester until it is stopped, or until another process takes over its name.
     pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut lifecycle = ProcessLifecycle::new(Arc::clone(&self.clock));
-        let cluster = self.cluster(&[Role::Ingester]).await?;
+        let cluster = self.cluster(&[ClusterRole::Ingester]).await?;
         lifecycle.supervise_ring(&cluster);
         let members = Arc::downgrade(&cluster.members());
         let Storage { bucket, catalog, registry } =
@@ -164,7 +165,7 @@ impl ProcessContext {
             bucket,
             logs: self.world.plant.logs(logs),
             catalog,
-            registrar: cluster.registrar(),
+            registrar: cluster.ring_registrar(),
             clock: Arc::clone(&self.clock),
             registry,
         };
@@ -178,16 +179,16 @@ impl ProcessContext {
     /// Runs a front-end process, which combines a distributor, a querier and a store-gateway.
     pub(crate) async fn front(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut lifecycle = ProcessLifecycle::new(Arc::clone(&self.clock));
-        let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
+        let cluster = self.cluster(&[ClusterRole::Distributor, ClusterRole::Querier]).await?;
         lifecycle.supervise_ring(&cluster);
         let Storage { bucket, catalog, registry } = self.storage(|| None);
-        let routes = RouteDeps {
+        let routes = IngesterRouterDeps {
             members: cluster.members(),
             clock: Arc::clone(&self.clock),
             distributors: DistributorCount::single(),
             registry: registry.clone(),
         };
-        let write = RoutedIngesters::new(&self.release.distributor_config(&self.world), routes);
+        let write = IngesterRouter::new(&self.release.distributor_config(&self.world), routes);
         let deps = StoreGatewayDeps {
             symboliser: None,
             memory: MemoryPressure::unlimited(),
@@ -205,7 +206,7 @@ impl ProcessContext {
             registry,
         };
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
-        let read = Querier::new(config, deps).http_routes(Tenancy::Multi);
+        let read = Querier::new(config, deps).http_routes(TenancyMode::Multi);
         self.serve(&cluster, None);
         self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
         self.run_member(lifecycle, &cluster, None, stop).await
@@ -215,7 +216,7 @@ impl ProcessContext {
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         // The simulation assigns tenants to compactors in advance, so this compactor does not register in the ring (the list of cluster
         // members). It only reads the ring, to find the ingesters and the release of each member.
-        let cluster = self.cluster(&[Role::Compactor]).await?;
+        let cluster = self.cluster(&[ClusterRole::Compactor]).await?;
         let ring = cluster.ring_handle();
         let layout = Layout(self.world.seed());
         let Storage { bucket, catalog, registry } =
@@ -263,8 +264,8 @@ impl ProcessContext {
         let stop_requested = async {
             tokio::select! {
                 biased;
-                ending = stop => cluster.set_leaves_at_stop(ending == Ok(ShutdownMode::Leave)),
-                () = cluster.wait_until_superseded() => why = "another process took over its id",
+                ending = stop => cluster.set_should_leave_ring_at_shutdown(ending == Ok(ShutdownMode::Leave)),
+                () = cluster.wait_until_member_id_is_taken_over() => why = "another process took over its id",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());

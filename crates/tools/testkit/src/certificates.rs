@@ -28,7 +28,7 @@ impl TestCertificateAuthority {
     /// # Panics
     /// If `openssl` fails.
     pub fn new(test_name: &str) -> Option<Self> {
-        let openssl = tools::find_program(test_name, "openssl", &["version"])?;
+        let openssl = tools::find_program_or_skip_test(test_name, "openssl", &["version"])?;
         let folder = tempfile::Builder::new().prefix("flamelake-ca-").tempdir().expect("make a folder");
         let authority = Self { openssl, folder };
         authority.make("ca", "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cRLSign", &[]);

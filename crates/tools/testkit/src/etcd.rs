@@ -64,7 +64,7 @@ impl EtcdProcess {
     }
 
     fn start_as(test_name: &str, count: usize, tls: impl Fn() -> Option<Tls>) -> Option<Vec<Self>> {
-        let binary = tools::find_program(test_name, "etcd", &["--version"])?;
+        let binary = tools::find_program_or_skip_test(test_name, "etcd", &["--version"])?;
         let peer_ports: Vec<u16> = (0..count).map(|_| free_port()).collect();
         let member = |(at, port): (usize, &u16)| format!("n{at}=http://127.0.0.1:{port}");
         let members: Vec<String> = peer_ports.iter().enumerate().map(member).collect();

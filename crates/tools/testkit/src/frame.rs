@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::ProfileId;
 use flamelake_model::label_name;
-use flamelake_pprof::frame::{Function, Line, Location, Mapping, ProfileFrame, SampleGroup, StringTable, ValueType};
+use flamelake_pprof::frame::{
+    Function, Line, Location, Mapping, ProfileFrame, SampleRangeWithEqualLabels, StringTable, ValueType,
+};
 
 /// Builds a profile frame (the form in which distributors send a profile to ingesters) for one service. Each call of [`start_series`](Self::start_series)
 /// starts a new group of samples with its own labels.
 #[derive(Clone, Debug)]
-pub struct FrameBuilder {
+pub struct ProfileFrameBuilder {
     service: String,
     name: String,
     id: ProfileId,
@@ -36,7 +38,7 @@ struct Sample {
     trace: [u8; 16],
 }
 
-impl FrameBuilder {
+impl ProfileFrameBuilder {
     /// Starts a profile of `service` whose label `__name__` is `profile_name`. Its only sample type and its period type are
     /// `cpu:nanoseconds`, and its id and time are zero.
     pub fn new(service: &str, profile_name: &str) -> Self {
@@ -105,12 +107,12 @@ impl FrameBuilder {
 
     /// Adds a sample to the current group. If no group was started, it starts one without extra labels. `stack` starts at the root, with
     /// `;` between frames.
-    pub fn stack(self, stack: &str, values: &[i64]) -> Self {
-        self.stack_with_span(stack, values, 0, [0; 16])
+    pub fn add_sample(self, stack: &str, values: &[i64]) -> Self {
+        self.add_sample_with_span(stack, values, 0, [0; 16])
     }
 
-    /// Like [`stack`](Self::stack), with a span id and a trace id.
-    pub fn stack_with_span(mut self, stack: &str, values: &[i64], span_id: u64, trace_id: [u8; 16]) -> Self {
+    /// Like [`add_sample`](Self::add_sample), with a span id and a trace id.
+    pub fn add_sample_with_span(mut self, stack: &str, values: &[i64], span_id: u64, trace_id: [u8; 16]) -> Self {
         if self.groups.is_empty() {
             self.groups.push(GroupSpec::default());
         }
@@ -129,7 +131,7 @@ impl FrameBuilder {
             let mut parts: Vec<&str> = line.rsplitn(self.types.len() + 1, ' ').collect();
             let stack = parts.pop().expect("rsplitn gives at least one part");
             let values: Vec<i64> = parts.iter().rev().map(|v| v.parse().expect("folded line ends in values")).collect();
-            self = self.stack(stack, &values);
+            self = self.add_sample(stack, &values);
         }
         self
     }
@@ -159,7 +161,7 @@ struct Assembler {
 }
 
 impl Assembler {
-    fn assemble(mut self, spec: FrameBuilder) -> ProfileFrame {
+    fn assemble(mut self, spec: ProfileFrameBuilder) -> ProfileFrame {
         self.string("");
         let mut merged: BTreeMap<BTreeMap<String, String>, BTreeMap<SampleKey, Vec<i64>>> = BTreeMap::new();
         for group in &spec.groups {
@@ -185,7 +187,7 @@ impl Assembler {
                 traces.push(trace);
             }
             let labels = labels.iter().map(|(n, v)| (self.string(n), self.string(v))).collect();
-            groups.push(SampleGroup { labels, samples_start, samples_end: stacks.len() as u32 });
+            groups.push(SampleRangeWithEqualLabels { labels, samples_start, samples_end: stacks.len() as u32 });
         }
         if spans.iter().all(|span| *span == 0) {
             spans.clear();
@@ -264,12 +266,12 @@ impl Assembler {
     }
 }
 
-fn full_labels(spec: &FrameBuilder, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+fn full_labels(spec: &ProfileFrameBuilder, own: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut labels = own.clone();
     for (name, value) in [
         (label_name::NAME, &spec.name),
         (label_name::SERVICE_NAME, &spec.service),
-        (label_name::SERVICE_NAME_PRIVATE, &spec.service),
+        (label_name::SERVICE_NAME_SERVER_COPY, &spec.service),
         (label_name::PERIOD_TYPE, &spec.period_type.0),
         (label_name::PERIOD_UNIT, &spec.period_type.1),
     ] {
@@ -286,14 +288,14 @@ mod tests {
 
     #[test]
     fn equal_stacks_of_a_group_are_summed() {
-        let frame = FrameBuilder::cpu("s")
+        let frame = ProfileFrameBuilder::cpu("s")
             .start_series(&[("pod", "b")])
             .folded_stacks("a;b 1\na;b 2\na 3")
             .start_series(&[("pod", "a")])
             .folded_stacks("a;b 4")
             .build();
         assert_eq!(frame.groups.len(), 2);
-        let pod = |group: &SampleGroup| {
+        let pod = |group: &SampleRangeWithEqualLabels| {
             let (_, value) = group.labels.iter().find(|(n, _)| frame.strings.get(*n) == "pod").unwrap();
             frame.strings.get(*value).to_owned()
         };

@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::Path;
 
-/// Compares `actual` with a golden file. `dir` is the caller's [`package_dir`](crate::package_dir), and `file` is relative to it.
+/// Compares `actual` with a golden file. `dir` is the caller's [`cargo_package_dir`](crate::cargo_package_dir), and `file` is relative to it.
 ///
 /// # Panics
 /// If the file is missing or differs. The message shows the first line that differs.
-pub fn assert_golden(dir: &Path, file: &str, actual: &str) {
+pub fn assert_matches_golden_file(dir: &Path, file: &str, actual: &str) {
     let path = dir.join(file);
     if std::env::var_os("UPDATE_GOLDEN").is_some_and(|v| v == "1") {
         fs::create_dir_all(path.parent().expect("the golden file's path has a parent folder"))

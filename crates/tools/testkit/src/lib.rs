@@ -23,11 +23,13 @@ pub mod certificates;
 
 pub use clock::FakeClock;
 pub use etcd::EtcdProcess;
-pub use frame::FrameBuilder;
-pub use golden::assert_golden;
+pub use frame::ProfileFrameBuilder;
+pub use golden::assert_matches_golden_file;
 pub use ports::free_port;
 pub use profile::ProfileBuilder;
-pub use seed::{iteration_count, seed, seeded_rng};
-pub use shared::{package_dir, shared_dir, shared_file, shared_path};
-pub use skips::{SkipKind, skip};
+pub use seed::{iteration_count_for_test_mode, random_seed_for_test, seeded_rng};
+pub use shared::{
+    cargo_package_dir, read_shared_test_data_or_skip, shared_test_data_dir_or_skip, shared_test_data_path_or_skip,
+};
+pub use skips::{MissingTestPrerequisite, report_skipped_test};
 pub use tokio_clock::TokioClock;

@@ -18,7 +18,7 @@ enum SampleLabel {
     Number(String, i64),
 }
 
-/// The labels of a sample, which the closure passed to [`ProfileBuilder::sample`] fills in.
+/// The labels of a sample, which the closure passed to [`ProfileBuilder::add_sample_with_labels`] fills in.
 #[derive(Clone, Debug, Default)]
 pub struct SampleLabelsBuilder {
     labels: Vec<SampleLabel>,
@@ -155,7 +155,7 @@ impl ProfileBuilder {
 
     /// Adds a mapping (a loaded binary). Locations that are added from now on belong to it. If this is never called, the profile gets one
     /// mapping that has no file name and is marked as symbolised.
-    pub fn mapping(
+    pub fn add_binary_mapping(
         mut self,
         file: &str,
         build_id: &str,
@@ -170,12 +170,17 @@ impl ProfileBuilder {
     }
 
     /// Adds a sample with one value per sample type. The [module documentation](self) describes the syntax of `stack`.
-    pub fn stack(self, stack: &str, values: &[i64]) -> Self {
-        self.sample(stack, values, |_| {})
+    pub fn add_sample(self, stack: &str, values: &[i64]) -> Self {
+        self.add_sample_with_labels(stack, values, |_| {})
     }
 
     /// Adds a sample with labels, for example `.sample("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
-    pub fn sample(mut self, stack: &str, values: &[i64], add_labels: impl FnOnce(&mut SampleLabelsBuilder)) -> Self {
+    pub fn add_sample_with_labels(
+        mut self,
+        stack: &str,
+        values: &[i64],
+        add_labels: impl FnOnce(&mut SampleLabelsBuilder),
+    ) -> Self {
         let mut more = SampleLabelsBuilder::default();
         add_labels(&mut more);
         let frames: Vec<&str> = if stack.is_empty() { Vec::new() } else { stack.split(';').rev().collect() };
@@ -208,7 +213,7 @@ impl ProfileBuilder {
             let mut parts: Vec<&str> = line.rsplitn(columns + 1, ' ').collect();
             let stack = parts.pop().expect("rsplitn gives at least one part");
             let values: Vec<i64> = parts.iter().rev().map(|v| v.parse().expect("folded line ends in values")).collect();
-            self = self.stack(stack, &values);
+            self = self.add_sample(stack, &values);
         }
         self
     }

@@ -10,11 +10,11 @@ use crate::certificates::{CertificateFiles, TestCertificateAuthority};
 use crate::{free_port, tools};
 
 /// The access key of every test server.
-pub const ACCESS_KEY: &str = "flamelake";
+pub const TEST_S3_ACCESS_KEY: &str = "flamelake";
 /// The secret key of every test server.
-pub const SECRET_KEY: &str = "flamelake-secret";
+pub const TEST_S3_SECRET_KEY: &str = "flamelake-secret";
 /// The bucket that exists when the server starts.
-pub const BUCKET: &str = "profiles";
+pub const TEST_S3_BUCKET_NAME: &str = "profiles";
 
 const STARTS_MAX: usize = 5;
 const READY_POLLS_MAX: usize = 1_000;
@@ -52,8 +52,10 @@ impl S3Server {
     }
 
     fn start_as(test_name: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
-        let Some(program) = tools::find_program(test_name, "versitygw", &["--version"]) else { return Ok(None) };
-        std::fs::create_dir_all(folder.join("objects").join(BUCKET))?;
+        let Some(program) = tools::find_program_or_skip_test(test_name, "versitygw", &["--version"]) else {
+            return Ok(None);
+        };
+        std::fs::create_dir_all(folder.join("objects").join(TEST_S3_BUCKET_NAME))?;
         for _ in 0..STARTS_MAX {
             let port = free_port();
             let mut server =
@@ -73,7 +75,7 @@ impl S3Server {
     pub fn restart(&mut self) -> io::Result<bool> {
         let tls = self.tls.iter().flat_map(|own| [Path::new("--cert"), &own.certificate, Path::new("--key"), &own.key]);
         let child = Command::new(&self.program)
-            .args(["--access", ACCESS_KEY, "--secret", SECRET_KEY, "--quiet"])
+            .args(["--access", TEST_S3_ACCESS_KEY, "--secret", TEST_S3_SECRET_KEY, "--quiet"])
             .args(["--port", &self.endpoint()])
             .args(tls)
             // Let the server keep object metadata in extended attributes, and do not pass `--sidecar`. With that flag, killing the server

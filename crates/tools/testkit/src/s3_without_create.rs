@@ -7,7 +7,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 
 use aws_lc_rs::{digest, hmac};
 
-use crate::s3_server::SECRET_KEY;
+use crate::s3_server::TEST_S3_SECRET_KEY;
 
 const HEAD_BYTES_MAX: usize = 64 << 10;
 const CONDITION: &str = "if-none-match";
@@ -115,7 +115,7 @@ fn sign(request: &str, headers: &[(String, String)], authorization: &str) -> Str
     let hash = hex::encode(digest::digest(&digest::SHA256, canonical.as_bytes()));
     let text = format!("AWS4-HMAC-SHA256\n{}\n{scope}\n{hash}", header("x-amz-date"));
     let mac = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes());
-    let mut key = format!("AWS4{SECRET_KEY}").into_bytes();
+    let mut key = format!("AWS4{TEST_S3_SECRET_KEY}").into_bytes();
     for part in scope.split('/') {
         key = mac(&key, part).as_ref().to_vec();
     }

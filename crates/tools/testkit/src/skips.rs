@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 /// What a skipped test is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SkipKind {
+pub enum MissingTestPrerequisite {
     /// A tool that `make test` should have installed on this machine. With `CI=true`, the test fails instead.
     Tool,
     /// The data in `../shared`, which is not part of the repository.
@@ -20,7 +20,7 @@ pub enum SkipKind {
     Machine,
 }
 
-impl SkipKind {
+impl MissingTestPrerequisite {
     /// The name that `scripts/lib/skips.py` expects in the first column.
     fn name(self) -> &'static str {
         match self {
@@ -36,8 +36,8 @@ impl SkipKind {
 /// The summary groups tests by the first line of `reason`, so put details such as compiler output on further lines.
 ///
 /// # Panics
-/// If `kind` is [`SkipKind::Tool`] and `CI=true`, or if the file of skips cannot be written.
-pub fn skip(test_name: &str, kind: SkipKind, reason: impl Display) {
+/// If `kind` is [`MissingTestPrerequisite::Tool`] and `CI=true`, or if the file of skips cannot be written.
+pub fn report_skipped_test(test_name: &str, kind: MissingTestPrerequisite, reason: impl Display) {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     // Prefer the test name from nextest. Helper functions pass the same `test_name` for several tests, so the summary would
     // count too few.
@@ -49,7 +49,7 @@ pub fn skip(test_name: &str, kind: SkipKind, reason: impl Display) {
     Reporter { file: variable("FLAMELAKE_SKIPS").map(PathBuf::from), is_ci }.report(&test, kind, &reason.to_string());
 }
 
-/// The settings that [`skip`] reads from the environment.
+/// The settings that [`report_skipped_test`] reads from the environment.
 struct Reporter {
     file: Option<PathBuf>,
     is_ci: bool,
@@ -57,7 +57,7 @@ struct Reporter {
 
 impl Reporter {
     #[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-    fn report(&self, test: &str, kind: SkipKind, reason: &str) {
+    fn report(&self, test: &str, kind: MissingTestPrerequisite, reason: &str) {
         eprintln!("SKIPPED {test}: {reason}");
         if let Some(path) = &self.file {
             let column = |text: &str| text.lines().next().unwrap_or_default().replace('\t', " ");
@@ -67,7 +67,7 @@ impl Reporter {
             file.and_then(|mut file| file.write_all(line.as_bytes())).expect("append to the file FLAMELAKE_SKIPS");
         }
         assert!(
-            !(self.is_ci && kind == SkipKind::Tool),
+            !(self.is_ci && kind == MissingTestPrerequisite::Tool),
             "with CI=true, a test may not skip because of a tool that `make test` installs: {reason}"
         );
     }
@@ -82,9 +82,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("skips");
         let reporter = Reporter { file: Some(file.clone()), is_ci: false };
-        reporter.report("first", SkipKind::Tool, "it does\tnot build\nerror: details");
-        reporter.report("second", SkipKind::SharedData, "no data");
-        reporter.report("third", SkipKind::Machine, "no root");
+        reporter.report("first", MissingTestPrerequisite::Tool, "it does\tnot build\nerror: details");
+        reporter.report("second", MissingTestPrerequisite::SharedData, "no data");
+        reporter.report("third", MissingTestPrerequisite::Machine, "no root");
         let expected = "tool\tfirst\tit does not build\nshared\tsecond\tno data\nmachine\tthird\tno root\n";
         assert_eq!(std::fs::read_to_string(file).unwrap(), expected);
     }
@@ -92,12 +92,12 @@ mod tests {
     #[test]
     #[should_panic(expected = "with CI=true")]
     fn a_missing_tool_fails_in_ci() {
-        Reporter { file: None, is_ci: true }.report("test", SkipKind::Tool, "no etcd");
+        Reporter { file: None, is_ci: true }.report("test", MissingTestPrerequisite::Tool, "no etcd");
     }
 
     #[test]
     fn other_skips_do_not_fail_in_ci() {
-        for kind in [SkipKind::SharedData, SkipKind::Machine] {
+        for kind in [MissingTestPrerequisite::SharedData, MissingTestPrerequisite::Machine] {
             Reporter { file: None, is_ci: true }.report("test", kind, "missing");
         }
     }

@@ -4,7 +4,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use crate::{package_dir, tools};
+use crate::{cargo_package_dir, tools};
 
 /// A kind of object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl TestObjectStore {
     /// # Panics
     /// If the store is installed but does not start. Also if it is missing in CI, where a missing tool fails the test.
     pub fn start(test_name: &str, kind: ObjectStoreKind) -> Option<Self> {
-        let python = tools::find_program(test_name, "python3", &["--version"])?;
+        let python = tools::find_program_or_skip_test(test_name, "python3", &["--version"])?;
         let name = match kind {
             ObjectStoreKind::Minio => "minio",
             ObjectStoreKind::MinioVersioned => "minio-versioned",
@@ -44,10 +44,10 @@ impl TestObjectStore {
             ObjectStoreKind::Azurite => "azurite",
             ObjectStoreKind::GcsMock => "gcs-mock",
         };
-        if !tools::has_real_clock_or_skip(test_name) {
+        if !tools::check_real_clock_or_skip_test(test_name) {
             return None;
         }
-        let library = package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
+        let library = cargo_package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
         let launcher = Command::new(python)
             .args(["-m", "stores", name, test_name])
             .env("PYTHONPATH", library.expect("find scripts/lib"))

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::skips::{SkipKind, skip};
+use crate::skips::{MissingTestPrerequisite, report_skipped_test};
 
 /// The programs that `scripts/lib/install-tools.sh test` installs. Each is paired with the installer that the script needs for it, such as
 /// `apt-get` or `go`.
@@ -32,15 +32,16 @@ pub fn find_python_with_module(test_name: &str, module: &str) -> Option<PathBuf>
     let found =
         [named, venv, Some("python3".into())].into_iter().flatten().find(|python| succeeds(python, &["-c", &import]));
     if found.is_none() {
-        skip_not_installed(test_name, "python3", format!("the Python module {module} is not installed"));
+        skip_test_for_missing_tool(test_name, "python3", format!("the Python module {module} is not installed"));
     }
     found
 }
 
 /// Finds the program `program_name` in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, and checks that it succeeds with the arguments
 /// `check_arguments`. If it is not found, reports the test as skipped.
-pub fn find_program(test_name: &str, program_name: &str, check_arguments: &[&str]) -> Option<PathBuf> {
-    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&program_name) && !has_real_clock_or_skip(test_name)
+pub fn find_program_or_skip_test(test_name: &str, program_name: &str, check_arguments: &[&str]) -> Option<PathBuf> {
+    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&program_name)
+        && !check_real_clock_or_skip_test(test_name)
     {
         return None;
     }
@@ -50,8 +51,8 @@ pub fn find_program(test_name: &str, program_name: &str, check_arguments: &[&str
     if found.is_none() {
         let reason = format!("{program_name} is not installed");
         match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == program_name) {
-            Some((_, installer)) => skip_not_installed(test_name, installer, reason),
-            None => skip(test_name, SkipKind::Machine, reason),
+            Some((_, installer)) => skip_test_for_missing_tool(test_name, installer, reason),
+            None => report_skipped_test(test_name, MissingTestPrerequisite::Machine, reason),
         }
     }
     found
@@ -64,13 +65,13 @@ pub fn find_libfaketime(test_name: &str) -> Option<String> {
     let system = PathBuf::from("/usr/lib/x86_64-linux-gnu/faketime").join(NAME);
     let found = [tool, Some(system)].into_iter().flatten().find(|library| library.is_file());
     if found.is_none() {
-        skip_not_installed(test_name, "apt-get", "libfaketime is not installed");
+        skip_test_for_missing_tool(test_name, "apt-get", "libfaketime is not installed");
     }
     found?.to_str().map(str::to_owned)
 }
 
 /// Returns the seconds by which `scripts/lib/at-time.sh` has shifted the clock of this test.
-pub fn clock_shift_s() -> i64 {
+pub fn faked_clock_offset_seconds() -> i64 {
     let text = std::env::var_os("FAKETIME_TIMESTAMP_FILE").and_then(|file| std::fs::read_to_string(file).ok());
     text.and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }
@@ -79,10 +80,14 @@ pub fn clock_shift_s() -> i64 {
 ///
 /// Some tests cannot run with a shifted clock. Go programs and file timestamps keep the real time, and Chromium, rustc
 /// and Python's `sleep` stall or fail. A few minutes do no harm, but S3 rejects signatures that are 15 minutes off.
-pub fn has_real_clock_or_skip(test_name: &str) -> bool {
-    let is_real = clock_shift_s().abs() <= 600;
+pub fn check_real_clock_or_skip_test(test_name: &str) -> bool {
+    let is_real = faked_clock_offset_seconds().abs() <= 600;
     if !is_real {
-        skip(test_name, SkipKind::Machine, "the clock is shifted, and a part of the test cannot follow it");
+        report_skipped_test(
+            test_name,
+            MissingTestPrerequisite::Machine,
+            "the clock is shifted, and a part of the test cannot follow it",
+        );
     }
     is_real
 }
@@ -90,13 +95,13 @@ pub fn has_real_clock_or_skip(test_name: &str) -> bool {
 /// Reports a test as skipped because it needs a tool that `make test` should have installed or built. `installer` is the program that `make
 /// test` uses for that, such as `npm`.
 ///
-/// If the installer is on `PATH`, the installation should have worked, so the skip is reported as [`SkipKind::Tool`]. Otherwise it is
-/// reported as [`SkipKind::Machine`].
-pub fn skip_not_installed(test_name: &str, installer: &str, reason: impl Display) {
+/// If the installer is on `PATH`, the installation should have worked, so the skip is reported as [`MissingTestPrerequisite::Tool`]. Otherwise it is
+/// reported as [`MissingTestPrerequisite::Machine`].
+pub fn skip_test_for_missing_tool(test_name: &str, installer: &str, reason: impl Display) {
     if is_on_path(installer) {
-        skip(test_name, SkipKind::Tool, reason);
+        report_skipped_test(test_name, MissingTestPrerequisite::Tool, reason);
     } else {
-        skip(test_name, SkipKind::Machine, format!("no {installer}, so {reason}"));
+        report_skipped_test(test_name, MissingTestPrerequisite::Machine, format!("no {installer}, so {reason}"));
     }
 }
 
@@ -121,7 +126,7 @@ mod tests {
 
     #[test]
     fn the_install_script_names_every_program_that_counts_as_installed() {
-        let script = crate::package_dir().join("../../../scripts/lib/install-tools.sh");
+        let script = crate::cargo_package_dir().join("../../../scripts/lib/install-tools.sh");
         let script = std::fs::read_to_string(script).unwrap();
         for (program, installer) in INSTALLED_PROGRAMS {
             assert!(script.contains(program) && script.contains(installer), "{program} by {installer}");

@@ -3,7 +3,7 @@
 //!
 //! A comparison keeps facts and estimates apart. The change of the total cost is measured. The change of the *workload* (how many requests
 //! or jobs ran, `work` in the code) is estimated, and can be unknown. Each function's cost is divided by its workload, and then tested for
-//! a significant change. The result is a pure function of the [`ComparedProfileTotals`] of both sides and of their [`ComparisonTable`].
+//! a significant change. The result is a pure function of the [`BaselineOrCandidateCosts`] of both sides and of their [`ComparisonTable`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
@@ -24,36 +24,37 @@ mod summary;
 mod markdown;
 mod picture;
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::{ComparedProfileTotals, ComparisonSetup, ProcessCost};
+pub use self::observations::{BaselineOrCandidateCosts, ComparisonRequestProperties, ProcessCost};
 pub use self::outcome::{ExcessiveSlowdown, SlowdownCheckOutcome};
 pub use self::result::{
-    Ceiling, Change, Comparison, Doubt, Excused, FunctionShares, Grown, ReleaseJudgement, SameWork, Side, Suspicion,
-    UntestedFunction, WorkChange,
+    AmbiguousRequestCostGrowth, BaselineOrCandidateTotals, Comparison, CostChangeAtEqualLoad, CostGrowthUpperBound,
+    CostlierFunctionWithoutRegression, EstimatedRequestCountChange, FunctionCostChange, FunctionSharesOfTotalCost,
+    RegressedFunction, RegressionVerdictOnCandidate, SuspectedRegression, UntestedFunction,
 };
 use self::review::{Review, is_release, prepare_contrast};
 use self::summary::WORK_NOTED;
-pub use self::table::{ComparisonRowKind, ComparisonTable, TIME_SLICES_MAX};
+pub use self::table::{ComparisonRowScope, ComparisonTable, TIME_SLICES_MAX};
 use self::table::{OWN, TOTAL, position};
 use self::totals::compare_totals;
 use self::work::{Estimate, Work, WorkEvidence};
 use self::work_change::state_work;
-use crate::amount::format_rate_or_amount;
+use crate::amount::format_rate_or_amount_with_unit;
 use crate::judge::call_paths::intersect;
 use crate::judge::contrast::Contrast;
-pub use crate::judge::explanation::Explanation;
+pub use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::noise::Variance;
-pub use crate::judge::objection::Objection;
+pub use crate::judge::objection::NonRegressionReason;
 pub use crate::judge::own_code::ApplicationFunctions;
-pub use crate::judge::runtime_work::RuntimeWork;
+pub use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::judge::significance::TestResult;
 use crate::judge::subject::MeasuredResource;
 pub use crate::percent::format_change;
 use crate::percent::{format_percent, sign};
-use crate::reading::{Measure, Note};
+use crate::reading::{AggregationMethod, QueryResultCaveat};
 
 /// A large change of a function's cost is listed as uncertain even if it is not statistically significant. To count as large, it must reach
 /// two fractions: `UNCERTAIN_OF_TOTAL` of the baseline's total cost, and `UNCERTAIN_OF_FUNCTION` of the function's cost in the baseline.
@@ -69,9 +70,9 @@ const MACHINE_ERRORS: f64 = 3.0;
 
 /// The parameters of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct CompareOptions {
+pub struct ProfileComparisonOptions {
     /// Selects which cost of each function is compared: its self cost, or its total cost including callees.
-    pub by: FunctionValue,
+    pub by: SelfOrTotalValue,
     /// The confidence level, between 0 and 1. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
     /// The smallest change of a function's cost that is reported, as a fraction of the baseline's total cost. It applies after the
@@ -86,10 +87,10 @@ pub struct CompareOptions {
     pub all_functions: bool,
 }
 
-impl Default for CompareOptions {
+impl Default for ProfileComparisonOptions {
     fn default() -> Self {
         Self {
-            by: FunctionValue::Own,
+            by: SelfOrTotalValue::Own,
             confidence: 0.95,
             change_min: 0.0,
             limit: 50,
@@ -101,13 +102,13 @@ impl Default for CompareOptions {
 
 /// Compares the profiles before a change (the baseline, `baseline_and_candidate[0]`) with those after it (the candidate,
 /// `baseline_and_candidate[1]`).
-pub fn compare(
-    baseline_and_candidate: [&ComparedProfileTotals; 2],
+pub fn compare_baseline_with_candidate(
+    baseline_and_candidate: [&BaselineOrCandidateCosts; 2],
     table: &ComparisonTable,
-    setup: &ComparisonSetup,
-    options: &CompareOptions,
+    setup: &ComparisonRequestProperties,
+    options: &ProfileComparisonOptions,
 ) -> Comparison {
-    let CompareOptions { by, confidence, limit, same_load, change_min, .. } = *options;
+    let ProfileComparisonOptions { by, confidence, limit, same_load, change_min, .. } = *options;
     let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, setup, same_load) };
     let data = DataShape::of(baseline_and_candidate, table, &found);
     let subject = setup.cost.unwrap_or(MeasuredResource::Cpu);
@@ -142,11 +143,12 @@ pub fn compare(
     let review = Review { work: &work, tests: &tests, contrast, is_release, change_min, whole };
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
-    found.doubt = contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| Doubt {
-        function: function.to_owned(),
-        growth: growth.additional_cost() / work.kinds[0].growth / table.totals[0],
-        relative: growth.additional_cost() / growth.expected,
-    });
+    found.doubt =
+        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| AmbiguousRequestCostGrowth {
+            function: function.to_owned(),
+            growth: growth.additional_cost() / work.kinds[0].growth / table.totals[0],
+            relative: growth.additional_cost() / growth.expected,
+        });
 
     if let Some(total_change) = found.total_change {
         found.confirmed_change = Some(if same_load { total_change } else { add_up_changes(&tests, &found) });
@@ -174,8 +176,8 @@ struct DataShape {
 }
 
 impl DataShape {
-    fn of(sides: [&ComparedProfileTotals; 2], table: &ComparisonTable, found: &Comparison) -> Self {
-        let is_state = found.baseline.reading.measure == Measure::Average;
+    fn of(sides: [&BaselineOrCandidateCosts; 2], table: &ComparisonTable, found: &Comparison) -> Self {
+        let is_state = found.baseline.reading.measure == AggregationMethod::Average;
         let is_testable = explain_too_few(sides, table, found.same_load).is_none();
         let are_runs = sides.iter().all(|side| side.has_runs());
         Self { is_state, is_testable, are_runs, has_history: is_testable && !is_state && !found.same_load && !are_runs }
@@ -190,7 +192,7 @@ fn total_ratio(found: &Comparison) -> f64 {
 
 fn estimate_work<'a>(
     table: &'a ComparisonTable,
-    setup: &ComparisonSetup,
+    setup: &ComparisonRequestProperties,
     found: &Comparison,
     data: DataShape,
     contrast: Option<&Contrast<'_>>,
@@ -218,7 +220,7 @@ fn estimate_work<'a>(
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
     };
     let mut work = Work::new(table, &evidence);
-    let is_long = |side: usize| table.positions_of(ComparisonRowKind::Slice(side)).count() >= 2 * PROFILES_MIN;
+    let is_long = |side: usize| table.positions_of(ComparisonRowScope::Slice(side)).count() >= 2 * PROFILES_MIN;
     work.skips_warm_up = data.has_history && setup.has_two_selections && is_long(0) && is_long(1);
     work
 }
@@ -231,7 +233,7 @@ fn test_total(noise: Variance, comparisons: f64, found: &mut Comparison) {
     // The accepted chance of a false alarm is split in two: one half for this test of the total, and one half for the tests of the
     // functions.
     found.total_changed = result.p * comparisons < (1.0 - found.confidence) / 2.0;
-    found.ceiling = Some(Ceiling::from_test(result, 0.0, found.confidence));
+    found.ceiling = Some(CostGrowthUpperBound::from_test(result, 0.0, found.confidence));
 }
 
 /// Adds up the changes of the functions whose change is statistically significant.
@@ -243,7 +245,7 @@ fn add_up_changes(tests: &[FunctionTests; 2], found: &Comparison) -> f64 {
     // A regression can be spread over many callees, each with a change that is too small to detect. The sum of significant changes then
     // misses it. So if a regression is reported, the result must be at least as large as its growth.
     growth = growth.max(found.release.as_ref().map_or(0.0, |release| release.growth));
-    if found.by == FunctionValue::Total {
+    if found.by == SelfOrTotalValue::Total {
         growth = changes(TOTAL).fold(growth, f64::max);
         saving = changes(TOTAL).fold(saving, f64::min);
     }
@@ -258,7 +260,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
              machine, and does not count for a single function.",
             format_change(speed)
         );
-        found.notes.push(Note::new("machine_speed", text));
+        found.notes.push(QueryResultCaveat::new("machine_speed", text));
     }
     let all = Vec::from_iter((0..work.table.functions.len()).map(|function| work.estimate(function, OWN)));
     let mean = all.iter().map(|it| it.before * it.growth).sum::<f64>() / all.iter().map(|it| it.before).sum::<f64>();
@@ -281,24 +283,24 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
             format_change(estimate.growth / mean - 1.0),
             work.name(estimate).replace('"', "'")
         );
-        found.notes.push(Note::new("mix_changed", text));
+        found.notes.push(QueryResultCaveat::new("mix_changed", text));
     }
     if found.is_uncorrected_for_traffic() {
         let text =
             "Costs are compared as they were measured. If both sides did the same work, compare for the same load.";
-        found.notes.push(Note::new("work_uncertain", text));
+        found.notes.push(QueryResultCaveat::new("work_uncertain", text));
     }
-    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowKind::Process(_)));
+    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowScope::Process(_)));
     if noise.process_weight > 0.0 && !has_peers && found.changed_count > 0 {
         let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
-        found.notes.push(Note::new("single_processes", text));
+        found.notes.push(QueryResultCaveat::new("single_processes", text));
     }
 }
 
 /// Converts the estimated cost changes of functions into the entries of the lists in a [`Comparison`].
 struct RowWriter<'a> {
     work: &'a Work<'a>,
-    options: &'a CompareOptions,
+    options: &'a ProfileComparisonOptions,
     /// The baseline's total cost in `unit`, or the candidate's if the baseline has no cost. It converts a change that is given as a
     /// fraction of the total into an absolute amount.
     whole: f64,
@@ -333,31 +335,31 @@ impl RowWriter<'_> {
         found.left_out = tests.left_out;
     }
 
-    fn list_all(&self) -> Vec<FunctionShares> {
+    fn list_all(&self) -> Vec<FunctionSharesOfTotalCost> {
         let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
         let mut all: Vec<Estimate> = self.work.table.rank(TOTAL).into_iter().map(estimate).collect();
         all.sort_by(order);
-        let to_shares = |estimate: Estimate| FunctionShares {
+        let to_shares = |estimate: Estimate| FunctionSharesOfTotalCost {
             function: self.work.name(estimate),
-            own: self.shares(estimate, FunctionValue::Own),
-            total: self.shares(estimate, FunctionValue::Total),
+            own: self.shares(estimate, SelfOrTotalValue::Own),
+            total: self.shares(estimate, SelfOrTotalValue::Total),
             same_work: self.to_same_work(estimate),
         };
         all.into_iter().take(self.options.limit).map(to_shares).collect()
     }
 
-    fn shares(&self, estimate: Estimate, by: FunctionValue) -> [f64; 2] {
+    fn shares(&self, estimate: Estimate, by: SelfOrTotalValue) -> [f64; 2] {
         self.work.table.functions[estimate.function].1[position(by)].shares.map(round)
     }
 
-    fn to_change(&self, test: &FunctionTest) -> Change {
+    fn to_change(&self, test: &FunctionTest) -> FunctionCostChange {
         let [baseline, candidate] = self.shares(test.estimate, self.options.by);
         let [low, high] = test.result.interval(self.options.confidence);
         let change = candidate - baseline;
         // The statistical test gives a confidence interval for the change in the function's cost. This entry shows the change in its share
         // of the total instead. So scale the interval by the function's share divided by its cost.
         let reach = (high - low) / 2.0 * (baseline + candidate) / (test.estimate.before + test.estimate.after);
-        Change {
+        FunctionCostChange {
             function: self.work.name(test.estimate),
             baseline,
             candidate,
@@ -367,14 +369,14 @@ impl RowWriter<'_> {
             relative: (baseline > 0.0).then(|| change / baseline),
             p: test.result.p,
             p_adjusted: test.p_adjusted,
-            same_work: SameWork { low, high, ..self.to_same_work(test.estimate) },
+            same_work: CostChangeAtEqualLoad { low, high, ..self.to_same_work(test.estimate) },
         }
     }
 
-    fn to_same_work(&self, estimate: Estimate) -> SameWork {
-        let format = |fraction: f64| format_rate_or_amount(fraction.abs() * self.whole, &self.unit);
+    fn to_same_work(&self, estimate: Estimate) -> CostChangeAtEqualLoad {
+        let format = |fraction: f64| format_rate_or_amount_with_unit(fraction.abs() * self.whole, &self.unit);
         let change = round(estimate.change());
-        SameWork {
+        CostChangeAtEqualLoad {
             change,
             low: change,
             high: change,

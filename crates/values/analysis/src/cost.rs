@@ -5,12 +5,12 @@ use std::ops::AddAssign;
 
 use flamelake_model::function_series::FunctionPoint;
 
-use crate::reading::Reading;
-use crate::report::Amount;
+use crate::reading::AggregatedProfileValue;
+use crate::report::CostWithShareOfTotal;
 
 /// The cost of some samples in two forms: the plain sum of their stored values, and a weighted sum that is a rate or an average.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Cost {
+pub struct SampleCost {
     /// The sum of the stored values. It wraps around on overflow.
     pub sum: i64,
     /// The cost as a rate or an average, such as cores. It is the sum of the stored values, each multiplied by the weight of its profile.
@@ -18,7 +18,7 @@ pub struct Cost {
     pub value: f64,
 }
 
-impl Cost {
+impl SampleCost {
     /// Creates the cost of samples whose profiles all have the weight `profile_weight`.
     pub fn from_sum_and_weight(sum: i64, profile_weight: f64) -> Self {
         Self { sum, value: sum as f64 * profile_weight }
@@ -29,20 +29,20 @@ impl Cost {
         self.sum == 0 && self.value == 0.0
     }
 
-    /// Converts the cost to an [`Amount`], which includes its share of `total_cost`.
-    pub fn to_amount(self, total_cost: &Reading) -> Amount {
-        Amount::new(self.sum, self.value, total_cost)
+    /// Converts the cost to an [`CostWithShareOfTotal`], which includes its share of `total_cost`.
+    pub fn to_amount_with_share(self, total_cost: &AggregatedProfileValue) -> CostWithShareOfTotal {
+        CostWithShareOfTotal::new(self.sum, self.value, total_cost)
     }
 }
 
-impl AddAssign for Cost {
+impl AddAssign for SampleCost {
     fn add_assign(&mut self, other: Self) {
         self.sum = self.sum.wrapping_add(other.sum);
         self.value += other.value;
     }
 }
 
-impl Sum for Cost {
+impl Sum for SampleCost {
     fn sum<I: Iterator<Item = Self>>(costs: I) -> Self {
         costs.fold(Self::default(), |mut all, cost| {
             all += cost;
@@ -55,17 +55,17 @@ impl Sum for Cost {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SelfAndTotalCost {
     /// The cost of the stacks that end in the function.
-    pub own: Cost,
+    pub own: SampleCost,
     /// The cost of the stacks that contain the function.
-    pub total: Cost,
+    pub total: SampleCost,
 }
 
 impl SelfAndTotalCost {
     /// Creates the costs of a function in profiles that all have the weight `profile_weight`.
-    pub fn from_point(point: &FunctionPoint, profile_weight: f64) -> Self {
+    pub fn from_function_point(point: &FunctionPoint, profile_weight: f64) -> Self {
         Self {
-            own: Cost::from_sum_and_weight(point.self_value, profile_weight),
-            total: Cost::from_sum_and_weight(point.total, profile_weight),
+            own: SampleCost::from_sum_and_weight(point.self_value, profile_weight),
+            total: SampleCost::from_sum_and_weight(point.total, profile_weight),
         }
     }
 }

@@ -11,10 +11,10 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    CompareOptions, ComparedProfileTotals, Comparison, ComparisonRowKind, ComparisonSetup, ComparisonTable,
-    ProcessCost, TIME_SLICES_MAX, compare,
+    BaselineOrCandidateCosts, Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable,
+    ProcessCost, ProfileComparisonOptions, TIME_SLICES_MAX, compare_baseline_with_candidate,
 };
-use crate::reading::{Measure, Reading};
+use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_recording};
 use crate::watch::{
     MeasuredResource, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression, RegressionSearch,
@@ -110,7 +110,7 @@ impl Deploy {
 
     /// Reads both sides as the querier does.
     fn compare(&self, parts: &[ProfileSelection; 2]) -> Comparison {
-        let setup = ComparisonSetup {
+        let setup = ComparisonRequestProperties {
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
             cost: Some(MeasuredResource::Cpu),
@@ -125,20 +125,20 @@ impl Deploy {
             by_time.sort_by_key(|profile| profile.at_ms);
             for slice in by_time.chunks(2 * (profiles.len() / 2).div_ceil(TIME_SLICES_MAX)) {
                 table.add_row(
-                    ComparisonRowKind::Slice(side),
+                    ComparisonRowScope::Slice(side),
                     &[self.merge(slice).into()],
                     slice.len() as i64 * self.profile_ms(),
                 );
             }
             for pod in profiles.chunk_by(|left, right| left.labels == right.labels) {
-                table.add_row(ComparisonRowKind::Process(side), &[self.merge(pod).into()], 0);
+                table.add_row(ComparisonRowScope::Process(side), &[self.merge(pod).into()], 0);
             }
         }
         let sides = [0, 1].map(|side| self.observe(side, &selected[side]));
-        compare(sides.each_ref(), &table, &setup, &CompareOptions::default())
+        compare_baseline_with_candidate(sides.each_ref(), &table, &setup, &ProfileComparisonOptions::default())
     }
 
-    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparedProfileTotals {
+    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> BaselineOrCandidateCosts {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
             let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
             let sum = levels.iter().sum();
@@ -148,18 +148,18 @@ impl Deploy {
         let processes = Vec::from_iter(pods.enumerate().map(to_process));
         let sum: f64 = processes.iter().map(|process| process.sum).sum();
         let seconds = (profiles.len() as i64 / 2 * self.profile_ms()) as f64 / 1000.0;
-        let reading = Reading {
+        let reading = AggregatedProfileValue {
             sum: sum as i64,
             profiles: profiles.len() as u64,
             seconds,
             processes: 2.0,
-            measure: Measure::Rate,
+            measure: AggregationMethod::Rate,
             value_unit: "cores".to_owned(),
             per_process: sum / 1e9 / seconds / 2.0,
             together: sum / 1e9 / seconds,
-            ..Reading::default()
+            ..AggregatedProfileValue::default()
         };
-        ComparedProfileTotals { reading: Some(reading), processes, ..ComparedProfileTotals::default() }
+        BaselineOrCandidateCosts { reading: Some(reading), processes, ..BaselineOrCandidateCosts::default() }
     }
 
     fn to_point(&self, cell: &[RecordedProfile]) -> ProcessUsagePoint {
@@ -192,7 +192,9 @@ impl Deploy {
             rollouts: Vec::new(),
         };
         // An empty tree for own code makes the search guess own code from function names.
-        search.run(&fleet, &|part| if part.is_own_only { Tree::new() } else { self.merge(&self.select(part)) });
+        search.search_all_environments(&fleet, &|part| {
+            if part.is_own_only { Tree::new() } else { self.merge(&self.select(part)) }
+        });
         search.regressions
     }
 }
@@ -205,7 +207,7 @@ fn under_a_constant_load_the_stated_work_includes_zero() {
     let mut wrong = Vec::new();
     for fault in ["none", "regexp", "buffer", "append"] {
         for minutes in 1..=MINUTES {
-            for seed in 0..flamelake_testkit::iteration_count(4, 20) {
+            for seed in 0..flamelake_testkit::iteration_count_for_test_mode(4, 20) {
                 let baseline_minutes = if seed % 2 == 0 { MINUTES } else { minutes };
                 let found = Deploy::cut(fault, [baseline_minutes, minutes], 1, seed).compare_versions();
                 let Some(work) = found.work else { continue };
@@ -228,7 +230,7 @@ fn the_comparison_of_a_findings_evidence_names_its_function() {
         // Stretched profiles give the watch a whole hour, for which its thresholds are lower. The weight makes all
         // faults large enough to be reported.
         for (minutes, stretch, weight) in (1..=MINUTES).flat_map(|it| [(it, 1, 1.0), (it, 8, 1.0), (it, 8, 10.0)]) {
-            for seed in 0..flamelake_testkit::iteration_count(1, 8) {
+            for seed in 0..flamelake_testkit::iteration_count_for_test_mode(1, 8) {
                 let deploy = Deploy { weight, ..Deploy::cut(fault, [MINUTES, minutes], stretch, seed) };
                 for finding in deploy.watch() {
                     let summary = deploy.compare(&finding.sides).summary;
@@ -251,7 +253,7 @@ fn own_code_is_named_and_the_library_explains_it() {
         let deploy = Deploy { weight: 10.0, ..Deploy::cut(fault, [MINUTES; 2], 8, 0) };
         let findings = deploy.watch();
         let [finding] = &findings[..] else { panic!("{fault} must have one finding: {findings:?}") };
-        let (_, text) = finding.describe(MeasuredResource::Cpu, 0.0);
+        let (_, text) = finding.compute_growth_and_description(MeasuredResource::Cpu, 0.0);
         assert!(text.starts_with(function) && text.contains("for all pods") && text.contains(library), "{text}");
         assert!(
             finding.basis.starts_with("Measured per pod: ") && finding.basis.ends_with("with 2 pods."),

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::money::Prices;
-use crate::waste::Waste;
+use crate::waste::CpuWaste;
 
 /// The category of a finding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
@@ -95,7 +95,7 @@ pub struct Finding {
     pub remedy: String,
     /// For advice, the details of the waste.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub waste: Option<Waste>,
+    pub waste: Option<CpuWaste>,
     /// The additional cost in `unit`.
     pub amount: f64,
     /// The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly
@@ -118,26 +118,26 @@ pub struct Finding {
     /// When the additional cost that the finding reports disappeared from the profiles.
     pub resolved_ms: Option<i64>,
     /// The queries that show the problem.
-    pub evidence: Evidence,
+    pub evidence: FindingEvidence,
 }
 
 /// The selectors and time ranges with which a client can display a finding. They apply to the finding's `profile_type`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Evidence")]
-pub struct Evidence {
+pub struct FindingEvidence {
     /// The profiles without the problem: the version before a regression, the early part of a leak, or the peers of an outlier. Advice and
     /// blocked goroutines have no baseline.
-    pub baseline: Option<Scope>,
+    pub baseline: Option<SelectorWithTimeRange>,
     /// The profiles with the problem: the new version, the late part of a leak, the outlier process, or the profiles that contain the
     /// waste.
-    pub candidate: Scope,
+    pub candidate: SelectorWithTimeRange,
     /// For a leak or an outlier: the profiles to draw as one line per process.
-    pub timeline: Option<Scope>,
+    pub timeline: Option<SelectorWithTimeRange>,
     /// The labels that distinguish the processes. Empty if there is only one series.
     pub process_labels: Vec<String>,
     /// The restarts within `timeline`.
-    pub restarts: Vec<Restart>,
+    pub restarts: Vec<ProcessRestart>,
     /// For a regression or an outlier, the measurements on which the finding is based, in a few sentences of plain
     /// text. It can be empty.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -148,7 +148,7 @@ pub struct Evidence {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Scope")]
-pub struct Scope {
+pub struct SelectorWithTimeRange {
     /// A display name for these profiles, such as `1.41.0`, `early` or `peers`.
     pub name: String,
     /// A label selector, such as `{service_name="checkout",version="1.42.0"}`.
@@ -163,7 +163,7 @@ pub struct Scope {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Restart")]
-pub struct Restart {
+pub struct ProcessRestart {
     /// The name of the process that restarted. It consists of the values of the labels in `process_labels`, joined by `/`.
     pub process: String,
     /// When the process restarted.
@@ -179,7 +179,7 @@ pub struct FindingList {
     /// Number of matching findings before the limit was applied.
     pub total: usize,
     /// How many services and releases the server has checked for findings so far.
-    pub checked: Checked,
+    pub checked: FindingCheckProgress,
     /// A sentence that states the prices assumed for `cost_per_year`.
     pub price_note: String,
     /// The prices assumed for `cost_per_year`.
@@ -191,7 +191,7 @@ pub struct FindingList {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Checked")]
-pub struct Checked {
+pub struct FindingCheckProgress {
     /// Whether the background checks for findings are enabled for the tenant.
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
@@ -226,7 +226,7 @@ pub struct Checked {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Verdict")]
-pub enum Verdict {
+pub enum ReleaseVerdict {
     /// The release does not have enough profiles for a verdict yet. This is the only provisional verdict. Any other verdict changes only if
     /// the time range is checked again, or if the release reaches another environment.
     #[default]
@@ -239,9 +239,9 @@ pub enum Verdict {
     NotJudged,
 }
 
-impl Verdict {
+impl ReleaseVerdict {
     /// Whether the verdict is `Pass` or `Fail`.
-    pub fn is_final(self) -> bool {
+    pub fn has_passed_or_failed(self) -> bool {
         matches!(self, Self::Pass | Self::Fail)
     }
 }
@@ -255,7 +255,7 @@ pub struct EnvironmentVerdict {
     /// When the release's first profile was taken in this environment.
     pub since_ms: i64,
     /// The verdict in this environment.
-    pub verdict: Verdict,
+    pub verdict: ReleaseVerdict,
     /// A sentence that explains the verdict, as in [`Release::reason`].
     pub reason: String,
     /// How sensitive the check was, if the release passed. It is the smallest regression that would have been detected in most functions,
@@ -281,7 +281,7 @@ pub struct Release {
     /// When the release's first profile was taken.
     pub since_ms: i64,
     /// The verdict on the release across all environments.
-    pub verdict: Verdict,
+    pub verdict: ReleaseVerdict,
     /// One sentence of plain text: the regression, what was compared, why the release was not judged, or what it is waiting for.
     pub reason: String,
     /// The verdict in each environment that the release has reached.
@@ -289,7 +289,7 @@ pub struct Release {
     /// The IDs of the profile types that were compared.
     pub profile_types: Vec<String>,
     /// The selectors and time ranges of the baseline and the candidate, if they were compared. They apply to the first of `profile_types`.
-    pub evidence: Option<Evidence>,
+    pub evidence: Option<FindingEvidence>,
     /// The regression, if the verdict is `fail`.
     pub finding: Option<Finding>,
     /// The verdict in Markdown, for a comment on a pull request. It is only filled if the request names a version.

@@ -4,13 +4,13 @@ mod lines;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use flamelake_model::function_series::{FunctionSelector, FunctionSeries, FunctionValue};
-use flamelake_model::function_sums::FunctionSums;
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult, SelfOrTotalValue};
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 
-use crate::cost::{Cost, SelfAndTotalCost};
-use crate::reading::Reading;
-use crate::report::{BinaryRow, FunctionRow, PackageRow};
+use crate::cost::{SampleCost, SelfAndTotalCost};
+use crate::reading::AggregatedProfileValue;
+use crate::report::{BinaryWithoutSymbolsRow, FunctionRow, PackageRow};
 use crate::shell::quote_for_shell;
 
 /// A report lists at most this many binaries whose frames are only addresses, because their symbols are missing.
@@ -18,10 +18,10 @@ const BINARIES_MAX: usize = 20;
 
 /// The cost of each function, summed over the whole time range of a query.
 #[derive(Debug, Default)]
-pub struct FunctionTable {
+pub struct FunctionCostTable {
     /// The costs by function name. The map is sorted, so that floating-point sums are always added in the same order and round alike.
     costs: BTreeMap<String, SelfAndTotalCost>,
-    own: Cost,
+    own: SampleCost,
 }
 
 /// The costliest rows of a table up to a limit, and the number of rows before that limit was applied.
@@ -33,15 +33,15 @@ pub struct Ranking<T> {
     pub found: usize,
 }
 
-impl FunctionTable {
+impl FunctionCostTable {
     /// Adds the functions of some profiles, which all have the weight `profile_weight`.
-    pub fn add(&mut self, function_sums: &FunctionSums, profile_weight: f64) {
+    pub fn add_function_sums(&mut self, function_sums: &SelfAndTotalByFunction, profile_weight: f64) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
-            own: Cost::from_sum_and_weight(own, profile_weight),
-            total: Cost::from_sum_and_weight(total, profile_weight),
+            own: SampleCost::from_sum_and_weight(own, profile_weight),
+            total: SampleCost::from_sum_and_weight(total, profile_weight),
         };
         let rows = function_sums.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
-        self.own += Cost::from_sum_and_weight(
+        self.own += SampleCost::from_sum_and_weight(
             function_sums.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
             profile_weight,
         );
@@ -59,7 +59,7 @@ impl FunctionTable {
     }
 
     /// Returns the sum of the self costs of all functions in the table. If no function was filtered out, that is the cost of all stacks.
-    pub fn sum_self_costs(&self) -> Cost {
+    pub fn sum_self_costs(&self) -> SampleCost {
         self.own
     }
 
@@ -70,19 +70,19 @@ impl FunctionTable {
     }
 
     /// Ranks the matching functions by the cost that `rank_by` selects. Ties are broken by the other cost, then by name. The
-    /// rows' counts of services are left at 0; see [`count_services`].
+    /// rows' counts of services are left at 0; see [`add_service_counts_to_rows`].
     pub fn rank_functions(
         &self,
         selector: &FunctionSelector,
-        rank_by: FunctionValue,
+        rank_by: SelfOrTotalValue,
         max_rows: usize,
-        total_cost: &Reading,
+        total_cost: &AggregatedProfileValue,
     ) -> Ranking<FunctionRow> {
         let mut ranked: Vec<(&String, &SelfAndTotalCost)> =
             self.costs.iter().filter(|(name, _)| selector.matches(name)).collect();
         let key = |costs: &SelfAndTotalCost| match rank_by {
-            FunctionValue::Own => (costs.own.value, costs.total.value),
-            FunctionValue::Total => (costs.total.value, costs.own.value),
+            SelfOrTotalValue::Own => (costs.own.value, costs.total.value),
+            SelfOrTotalValue::Total => (costs.total.value, costs.own.value),
         };
         let order = |(name, one): &(&String, &SelfAndTotalCost), (other_name, other): &(&String, &SelfAndTotalCost)| {
             let one = key(one);
@@ -97,25 +97,25 @@ impl FunctionTable {
         ranked.sort_unstable_by(order);
         let row = |(name, costs): &(&String, &SelfAndTotalCost)| FunctionRow {
             function: (*name).clone(),
-            own: costs.own.to_amount(total_cost),
-            total: costs.total.to_amount(total_cost),
+            own: costs.own.to_amount_with_share(total_cost),
+            total: costs.total.to_amount_with_share(total_cost),
             ..FunctionRow::default()
         };
         Ranking { rows: ranked.iter().map(row).collect(), found }
     }
 
-    /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0; [`count_services`]
+    /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0; [`add_service_counts_to_rows`]
     /// fills it.
-    pub fn rank_packages(&self, max_rows: usize, total_cost: &Reading) -> Ranking<PackageRow> {
-        let mut packages: BTreeMap<&str, Cost> = BTreeMap::new();
+    pub fn rank_packages(&self, max_rows: usize, total_cost: &AggregatedProfileValue) -> Ranking<PackageRow> {
+        let mut packages: BTreeMap<&str, SampleCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             *packages.entry(package_of(name)).or_default() += costs.own;
         }
-        let mut ranked: Vec<(&str, Cost)> = packages.into_iter().collect();
+        let mut ranked: Vec<(&str, SampleCost)> = packages.into_iter().collect();
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
-        let row = |(name, cost): &(&str, Cost)| PackageRow {
+        let row = |(name, cost): &(&str, SampleCost)| PackageRow {
             package: (*name).to_owned(),
-            own: cost.to_amount(total_cost),
+            own: cost.to_amount_with_share(total_cost),
             services: 0,
         };
         Ranking { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
@@ -123,8 +123,8 @@ impl FunctionTable {
 
     /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
     /// `shop!0x1a2b`.
-    pub fn rank_binaries_without_symbols(&self, total_cost: &Reading) -> Vec<BinaryRow> {
-        let mut binaries: BTreeMap<&str, Cost> = BTreeMap::new();
+    pub fn rank_binaries_without_symbols(&self, total_cost: &AggregatedProfileValue) -> Vec<BinaryWithoutSymbolsRow> {
+        let mut binaries: BTreeMap<&str, SampleCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             let parts = name.rsplit_once("!0x").filter(|(_, address)| address.bytes().all(|it| it.is_ascii_hexdigit()));
             // Skip mappings of the kernel, such as `[vdso]`, because users cannot upload debug information for them.
@@ -134,9 +134,9 @@ impl FunctionTable {
         }
         let mut ranked = Vec::from_iter(binaries);
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
-        let row = |(binary, cost): (&str, Cost)| BinaryRow {
+        let row = |(binary, cost): (&str, SampleCost)| BinaryWithoutSymbolsRow {
             binary: binary.to_owned(),
-            own: cost.to_amount(total_cost),
+            own: cost.to_amount_with_share(total_cost),
             command: format!("flamelake debuginfo upload {}", quote_for_shell(&format!("./{binary}"))),
         };
         ranked.into_iter().take(BINARIES_MAX).map(row).collect()
@@ -155,7 +155,11 @@ impl FunctionTable {
 
 /// Counts how many services use each function and package, and adds that number to the field `services` of its row. `series_by_service`
 /// must be grouped by service. If this function is called repeatedly, each service may occur in only one call.
-pub fn count_services(series_by_service: &FunctionSeries, functions: &mut [FunctionRow], packages: &mut [PackageRow]) {
+pub fn add_service_counts_to_rows(
+    series_by_service: &FunctionSeriesResult,
+    functions: &mut [FunctionRow],
+    packages: &mut [PackageRow],
+) {
     let mut of_functions = HashMap::<&str, usize>::new();
     let mut of_packages = HashMap::<&str, usize>::new();
     for service in series_by_service.functions.chunk_by(|one, other| one.group == other.group) {
@@ -175,25 +179,25 @@ pub fn count_services(series_by_service: &FunctionSeries, functions: &mut [Funct
 #[cfg(test)]
 mod tests {
     use flamelake_model::TimestampMs;
-    use flamelake_model::function_series::{FunctionPoint, PartialFunctionSeries};
+    use flamelake_model::function_series::{FunctionPoint, TimeSeriesOfFunction};
 
     use super::*;
     use crate::report::tests::cores;
 
     /// Builds a series from entries of service, function, own sum and total.
-    fn part(functions: &[(&str, &str, i64, i64)]) -> FunctionSeries {
-        let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| PartialFunctionSeries {
+    fn part(functions: &[(&str, &str, i64, i64)]) -> FunctionSeriesResult {
+        let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| TimeSeriesOfFunction {
             group: vec![Some(service.to_owned())],
             function: function.to_owned(),
             points: vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }],
         };
-        FunctionSeries { functions: functions.iter().map(series).collect(), totals: Vec::new() }
+        FunctionSeriesResult { functions: functions.iter().map(series).collect(), totals: Vec::new() }
     }
 
-    fn sums(part: &FunctionSeries) -> FunctionSums {
+    fn sums(part: &FunctionSeriesResult) -> SelfAndTotalByFunction {
         let rows =
             part.functions.iter().map(|it| (it.function.as_str(), [it.points[0].self_value, it.points[0].total]));
-        FunctionSums::new(rows).unwrap()
+        SelfAndTotalByFunction::new(rows).unwrap()
     }
 
     #[test]
@@ -201,14 +205,14 @@ mod tests {
         let shop =
             part(&[("shop", "json.Decode", 10, 10), ("shop", "json.Encode", 20, 20), ("shop", "main.run", 0, 30)]);
         let bank = part(&[("bank", "json.Encode", 0, 2), ("bank", "main.run", 8, 10), ("bank", "memcpy", 2, 2)]);
-        let mut table = FunctionTable::default();
+        let mut table = FunctionCostTable::default();
         let total = cores(2.0);
-        table.add(&sums(&shop), 1.0 / 30.0);
-        table.add(&sums(&bank), 0.1);
-        let mut functions = table.rank_functions(&FunctionSelector::All, FunctionValue::Own, 3, &total);
+        table.add_function_sums(&sums(&shop), 1.0 / 30.0);
+        table.add_function_sums(&sums(&bank), 0.1);
+        let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotalValue::Own, 3, &total);
         let mut packages = table.rank_packages(9, &total);
         for service in [shop, bank] {
-            count_services(&service, &mut functions.rows, &mut packages.rows);
+            add_service_counts_to_rows(&service, &mut functions.rows, &mut packages.rows);
         }
         let line = |row: &FunctionRow| format!("{} {} {} {}", row.function, row.own.sum, row.own.text, row.services);
         let lines: Vec<String> = functions.rows.iter().map(line).collect();
@@ -222,7 +226,7 @@ mod tests {
             ["json.Decode", "json.Encode"]
         );
         let named = FunctionSelector::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
-        let by_total = table.rank_functions(&named, FunctionValue::Total, 1, &total);
+        let by_total = table.rank_functions(&named, SelfOrTotalValue::Total, 1, &total);
         assert_eq!((by_total.rows[0].function.as_str(), by_total.found), ("json.Encode", 2));
     }
 }

@@ -18,13 +18,13 @@ use serde::Serialize;
 
 use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
 pub use self::go_frames::list_benchmarked_module_patterns;
-use crate::amount::format_rate_or_amount;
+use crate::amount::format_rate_or_amount_with_unit;
 use crate::compare::{
-    ApplicationFunctions, CompareOptions, ComparedProfileTotals, Comparison, ComparisonRowKind, ComparisonSetup,
-    ComparisonTable, ProcessCost, SlowdownCheckOutcome, compare,
+    ApplicationFunctions, BaselineOrCandidateCosts, Comparison, ComparisonRequestProperties, ComparisonRowScope,
+    ComparisonTable, ProcessCost, ProfileComparisonOptions, SlowdownCheckOutcome, compare_baseline_with_candidate,
 };
 use crate::judge::subject::MeasuredResource;
-use crate::reading::{Measure, Reading};
+use crate::reading::{AggregatedProfileValue, AggregationMethod};
 
 /// One run of a benchmark: the profile that was read from one file.
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ pub struct BenchmarkRun {
 
 /// The settings of a CI check of two builds: what the benchmark profiles measure, and how much growth is allowed.
 #[derive(Clone, Debug, Default)]
-pub struct BenchmarkCheckSetup {
+pub struct BenchmarkCheckSettings {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
     /// The ID of the profile type.
@@ -95,22 +95,26 @@ pub struct SkippedBenchmark {
 /// Judges the runs of the old and of the new build.
 pub fn compare_benchmark_runs(
     mut old_and_new_runs: [Vec<BenchmarkRun>; 2],
-    setup: &BenchmarkCheckSetup,
+    setup: &BenchmarkCheckSettings,
 ) -> BenchmarkCheckReport {
     let skipped = drop_stray_files(&mut old_and_new_runs);
     let files = old_and_new_runs.each_ref().map(Vec::len);
     let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };
     let subject = MeasuredResource::from_profile_type(&setup.profile_type)
         .filter(|subject| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject));
-    let mut comparison_setup =
-        ComparisonSetup { unit: setup.unit.clone(), has_two_selections: true, cost: subject, ..Default::default() };
+    let mut comparison_setup = ComparisonRequestProperties {
+        unit: setup.unit.clone(),
+        has_two_selections: true,
+        cost: subject,
+        ..Default::default()
+    };
 
     let all = sort_into_benchmarks(old_and_new_runs, comparison_setup.typical_value_per_sample());
     let common = report.keep_comparable(all);
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for benchmark in common {
         let comparison = compare_runs(&benchmark, setup, &comparison_setup);
-        let outcome = comparison.check_growth_limit(setup.bound);
+        let outcome = comparison.check_cost_growth_limit(setup.bound);
         let function = match outcome {
             SlowdownCheckOutcome::Slower(failure) => {
                 failure.function.or(comparison.suspicion.as_ref().map(|it| &*it.function))
@@ -168,7 +172,7 @@ impl BenchmarkCheckReport {
 /// come first. Remaining ties are ordered by growth, the largest first.
 fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64) -> Ordering {
     let rank = |benchmark: &BenchmarkReport| {
-        let outcome = match benchmark.comparison.check_growth_limit(bound) {
+        let outcome = match benchmark.comparison.check_cost_growth_limit(bound) {
             SlowdownCheckOutcome::Slower(_) => 0,
             SlowdownCheckOutcome::NotSlower(_) => 2,
             _ => 1,
@@ -179,7 +183,11 @@ fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64
     rank(left).cmp(&rank(right)).then(growth(right).total_cmp(&growth(left)))
 }
 
-fn compare_runs(benchmark: &Benchmark, setup: &BenchmarkCheckSetup, comparison_setup: &ComparisonSetup) -> Comparison {
+fn compare_runs(
+    benchmark: &Benchmark,
+    setup: &BenchmarkCheckSettings,
+    comparison_setup: &ComparisonRequestProperties,
+) -> Comparison {
     let merge = |runs: &Vec<BenchmarkRun>| {
         let mut all = Tree::new();
         runs.iter().for_each(|run| all.merge(&run.filtered));
@@ -189,15 +197,15 @@ fn compare_runs(benchmark: &Benchmark, setup: &BenchmarkCheckSetup, comparison_s
         ComparisonTable::new(&benchmark.runs.each_ref().map(merge), comparison_setup.typical_value_per_sample());
     table.set_application_functions(setup.own_code.clone());
     for (side, runs) in benchmark.runs.iter().enumerate() {
-        runs.iter().for_each(|run| table.add_row(ComparisonRowKind::Slice(side), &[run.filtered.clone().into()], 1));
+        runs.iter().for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1));
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], setup));
-    let options = CompareOptions { same_load: true, ..CompareOptions::default() };
-    compare(sides.each_ref(), &table, comparison_setup, &options)
+    let options = ProfileComparisonOptions { same_load: true, ..ProfileComparisonOptions::default() };
+    compare_baseline_with_candidate(sides.each_ref(), &table, comparison_setup, &options)
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSetup) -> ComparedProfileTotals {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettings) -> BaselineOrCandidateCosts {
     let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
@@ -207,20 +215,20 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSetup)
     let unfiltered_sum: f64 = runs.iter().map(|run| run.whole.total() as f64).sum();
     let mean = sum / runs.len() as f64;
     let value = if setup.is_state { mean } else { sum };
-    let reading = Reading {
+    let reading = AggregatedProfileValue {
         sum: sum as i64,
         profiles: runs.len() as u64,
         processes: 1.0,
-        measure: if setup.is_state { Measure::Average } else { Measure::Sum },
+        measure: if setup.is_state { AggregationMethod::Average } else { AggregationMethod::Sum },
         value,
         value_unit: setup.unit.clone(),
-        text: format_rate_or_amount(value, &setup.unit),
+        text: format_rate_or_amount_with_unit(value, &setup.unit),
         per_process: mean,
         together: value,
-        ..Reading::default()
+        ..AggregatedProfileValue::default()
     };
     let name = ["baseline", "candidate"][side].to_owned();
-    ComparedProfileTotals {
+    BaselineOrCandidateCosts {
         name,
         reading: Some(reading),
         processes,

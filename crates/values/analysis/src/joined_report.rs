@@ -5,11 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 
-use crate::amount::format_rate_or_amount;
-use crate::reading::{Measure, Note, Reading, coverage_note};
-use crate::report::{Amount, CallRow, FunctionRow, GroupRow, LineRow, Place, Report};
+use crate::amount::format_rate_or_amount_with_unit;
+use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat, coverage_note};
+use crate::report::{
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, LineRow,
+    SourceFileLine,
+};
 
 /// Accumulates the cost of one row, such as a function, over the partial reports that are joined.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,24 +26,24 @@ struct Tally {
 /// Decides how partial reports are weighted when they are joined. That depends on whether the joined report shows a rate, an average or a
 /// sum.
 #[derive(Clone, Copy, Debug)]
-struct Weighing(Measure);
+struct Weighing(AggregationMethod);
 
 impl Weighing {
-    fn weight(self, reading: &Reading) -> f64 {
-        if self.0 == Measure::Rate { reading.seconds } else { reading.profiles as f64 }
+    fn weight(self, reading: &AggregatedProfileValue) -> f64 {
+        if self.0 == AggregationMethod::Rate { reading.seconds } else { reading.profiles as f64 }
     }
 
-    fn add(self, tally: &mut Tally, sum: i64, value: f64, piece: &Reading) {
+    fn add(self, tally: &mut Tally, sum: i64, value: f64, piece: &AggregatedProfileValue) {
         tally.sum = tally.sum.saturating_add(sum);
         tally.weighted += value * self.weight(piece);
     }
 
     fn value(self, tally: Tally, weight: f64) -> f64 {
-        if self.0 == Measure::Sum { tally.sum as f64 } else { divide(tally.weighted, weight) }
+        if self.0 == AggregationMethod::Sum { tally.sum as f64 } else { divide(tally.weighted, weight) }
     }
 
-    fn amount(self, tally: Tally, whole: &Reading) -> Amount {
-        Amount::new(tally.sum, self.value(tally, self.weight(whole)), whole)
+    fn amount(self, tally: Tally, whole: &AggregatedProfileValue) -> CostWithShareOfTotal {
+        CostWithShareOfTotal::new(tally.sum, self.value(tally, self.weight(whole)), whole)
     }
 }
 
@@ -51,17 +54,23 @@ fn divide(value: f64, divisor: f64) -> f64 {
 /// Joins the reports of consecutive time ranges into one, including their totals, groups, series, functions, callers and callees. `reports`
 /// must be in order of time, and their tables must not be truncated. The joined tables are truncated to `max_rows` rows. Returns `None` if
 /// `reports` is empty.
-pub fn join_reports(reports: &[Report], rank_by: FunctionValue, max_rows: usize) -> Option<Report> {
+pub fn join_consecutive_reports(
+    reports: &[AggregatedProfileReport],
+    rank_by: SelfOrTotalValue,
+    max_rows: usize,
+) -> Option<AggregatedProfileReport> {
     let range = (reports.first()?.from_ms, reports.last()?.until_ms);
-    let filled: Vec<&Report> = reports.iter().filter(|piece| piece.total.profiles > 0).collect();
+    let filled: Vec<&AggregatedProfileReport> = reports.iter().filter(|piece| piece.total.profiles > 0).collect();
     let first = filled.first().copied().unwrap_or(&reports[0]);
     let is_uniform = filled.iter().all(|piece| piece.total.measure == first.total.measure);
-    let weighing = Weighing(if is_uniform { first.total.measure } else { Measure::Sum });
+    let weighing = Weighing(if is_uniform { first.total.measure } else { AggregationMethod::Sum });
     let value_unit = if is_uniform { &first.total.value_unit } else { &first.unit };
-    let totals: Vec<(&Reading, &Reading)> = filled.iter().map(|piece| (&piece.total, &piece.total)).collect();
+    let totals: Vec<(&AggregatedProfileValue, &AggregatedProfileValue)> =
+        filled.iter().map(|piece| (&piece.total, &piece.total)).collect();
     let types: BTreeSet<&String> = reports.iter().flat_map(|piece| &piece.profile_types).collect();
     let total = join_readings(&totals, None, weighing, value_unit);
-    let mut report = Report::new(types.into_iter().cloned().collect(), first.unit.clone(), range, total);
+    let mut report =
+        AggregatedProfileReport::new(types.into_iter().cloned().collect(), first.unit.clone(), range, total);
     report.step_ms = first.step_ms;
     report.timestamps = reports.iter().flat_map(|piece| piece.timestamps.iter().copied()).collect();
     report.timestamps.dedup();
@@ -88,13 +97,13 @@ pub fn join_reports(reports: &[Report], rank_by: FunctionValue, max_rows: usize)
 /// total of its report. By default, the result is averaged over the duration or the number of profiles of `parts`. If `whole` is given, its
 /// duration or number of profiles is used instead.
 fn join_readings(
-    parts: &[(&Reading, &Reading)],
-    whole: Option<&Reading>,
+    parts: &[(&AggregatedProfileValue, &AggregatedProfileValue)],
+    whole: Option<&AggregatedProfileValue>,
     weighing: Weighing,
     value_unit: &str,
-) -> Reading {
+) -> AggregatedProfileValue {
     let mut tally = Tally::default();
-    let mut joined = Reading { measure: weighing.0, ..Reading::default() };
+    let mut joined = AggregatedProfileValue { measure: weighing.0, ..AggregatedProfileValue::default() };
     let mut process_seconds = 0.0;
     let mut together = 0.0;
     for (part, piece) in parts {
@@ -112,19 +121,23 @@ fn join_readings(
         joined.processes = process_seconds / joined.seconds;
     }
     (joined.per_process, joined.together) = match weighing.0 {
-        Measure::Rate => (divide(tally.weighted, process_seconds), joined.value),
-        Measure::Average => (joined.value, divide(together, joined.seconds)),
-        Measure::Sum => (divide(joined.value, joined.processes), joined.value),
+        AggregationMethod::Rate => (divide(tally.weighted, process_seconds), joined.value),
+        AggregationMethod::Average => (joined.value, divide(together, joined.seconds)),
+        AggregationMethod::Sum => (divide(joined.value, joined.processes), joined.value),
     };
     joined.first_ms = parts.first().map_or(0, |(part, _)| part.first_ms);
     joined.last_ms = parts.last().map_or(0, |(part, _)| part.last_ms);
-    Reading { text: format_rate_or_amount(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
+    AggregatedProfileValue {
+        text: format_rate_or_amount_with_unit(joined.value, value_unit),
+        value_unit: value_unit.to_owned(),
+        ..joined
+    }
 }
 
 /// Joins the time series from the reports of consecutive time ranges, point by point. Normally each timestamp is in only one report. But if
 /// a time step is longer than a report's range, several reports each have a single point for the same step.
 fn join_series<'a>(
-    lines: impl Iterator<Item = (&'a Report, &'a [Option<f64>], &'a [Option<i64>])>,
+    lines: impl Iterator<Item = (&'a AggregatedProfileReport, &'a [Option<f64>], &'a [Option<i64>])>,
     timestamps: &[i64],
     weighing: Weighing,
 ) -> (Vec<Option<f64>>, Vec<Option<i64>>) {
@@ -145,26 +158,32 @@ fn join_series<'a>(
     steps.into_iter().map(join).unzip()
 }
 
-fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<GroupRow> {
-    let mut parts: BTreeMap<&BTreeMap<String, String>, Vec<(&Report, &GroupRow)>> = BTreeMap::new();
+fn join_groups(
+    pieces: &[&AggregatedProfileReport],
+    joined: &AggregatedProfileReport,
+    weighing: Weighing,
+) -> Vec<LabelGroupRow> {
+    let mut parts: BTreeMap<&BTreeMap<String, String>, Vec<(&AggregatedProfileReport, &LabelGroupRow)>> =
+        BTreeMap::new();
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
     }
     // Detect grouping by a label on individual samples. One profile can then be in several groups, so the groups together count more
     // profiles than the total. In that case, a group that is missing from one of the joined reports counts as zero there.
-    let shares_pushes =
-        |piece: &&Report| piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles;
-    let whole = (weighing.0 != Measure::Average || pieces.iter().any(shares_pushes)).then_some(&joined.total);
+    let shares_pushes = |piece: &&AggregatedProfileReport| {
+        piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles
+    };
+    let whole = (weighing.0 != AggregationMethod::Average || pieces.iter().any(shares_pushes)).then_some(&joined.total);
     let mut groups = Vec::new();
     for (labels, parts) in parts {
-        let readings: Vec<(&Reading, &Reading)> =
+        let readings: Vec<(&AggregatedProfileValue, &AggregatedProfileValue)> =
             parts.iter().map(|(piece, group)| (&group.reading, &piece.total)).collect();
         // A rate needs profiles with a duration. If the profiles of this group have no duration, join its values as a sum, even if the
         // other groups have rates.
         let reading = if readings.iter().all(|(part, _)| part.measure == weighing.0) {
             join_readings(&readings, whole, weighing, &joined.total.value_unit)
         } else {
-            join_readings(&readings, None, Weighing(Measure::Sum), &joined.unit)
+            join_readings(&readings, None, Weighing(AggregationMethod::Sum), &joined.unit)
         };
         let lines = parts.iter().map(|(piece, group)| (*piece, &group.series[..], &group.sums[..]));
         let (series, sums) = join_series(lines, &joined.timestamps, Weighing(reading.measure));
@@ -173,13 +192,18 @@ fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<G
         } else {
             divide(reading.sum as f64, joined.total.sum as f64)
         };
-        groups.push(GroupRow { labels: labels.clone(), reading, share, series, sums });
+        groups.push(LabelGroupRow { labels: labels.clone(), reading, share, series, sums });
     }
     groups.sort_by(|one, other| other.share.total_cmp(&one.share));
     groups
 }
 
-fn join_functions(pieces: &[&Report], whole: &Reading, by: FunctionValue, weighing: Weighing) -> Vec<FunctionRow> {
+fn join_functions(
+    pieces: &[&AggregatedProfileReport],
+    whole: &AggregatedProfileValue,
+    by: SelfOrTotalValue,
+    weighing: Weighing,
+) -> Vec<FunctionRow> {
     let mut tallies: BTreeMap<&str, ([Tally; 2], usize)> = BTreeMap::new();
     for piece in pieces {
         for row in &piece.functions {
@@ -197,15 +221,17 @@ fn join_functions(pieces: &[&Report], whole: &Reading, by: FunctionValue, weighi
     rows.sort_by(|one, other| {
         let own = other.own.value.total_cmp(&one.own.value);
         let total = other.total.value.total_cmp(&one.total.value);
-        if by == FunctionValue::Own { own.then(total) } else { total.then(own) }
+        if by == SelfOrTotalValue::Own { own.then(total) } else { total.then(own) }
     });
     rows
 }
 
-fn join_lines(pieces: &[&Report], whole: &Reading, weighing: Weighing) -> Vec<LineRow> {
-    let mut tallies = BTreeMap::<&Place, (i64, [Tally; 2], BTreeMap<&String, Tally>)>::new();
+fn join_lines(pieces: &[&AggregatedProfileReport], whole: &AggregatedProfileValue, weighing: Weighing) -> Vec<LineRow> {
+    let mut tallies = BTreeMap::<&SourceFileLine, (i64, [Tally; 2], BTreeMap<&String, Tally>)>::new();
     for (piece, row) in pieces.iter().flat_map(|piece| piece.lines.iter().map(move |row| (piece, row))) {
-        let add = |tally: &mut Tally, amount: &Amount| weighing.add(tally, amount.sum, amount.value, &piece.total);
+        let add = |tally: &mut Tally, amount: &CostWithShareOfTotal| {
+            weighing.add(tally, amount.sum, amount.value, &piece.total)
+        };
         let (start_line, [own, total], inlined) = tallies.entry(&row.place).or_default();
         *start_line = row.start_line;
         add(own, &row.own);
@@ -222,11 +248,11 @@ fn join_lines(pieces: &[&Report], whole: &Reading, weighing: Weighing) -> Vec<Li
 
 /// Joins call trees that are listed in preorder, matching their rows by call path.
 fn join_calls<'a>(
-    trees: impl Iterator<Item = (&'a [CallRow], &'a Reading)>,
-    whole: &Reading,
+    trees: impl Iterator<Item = (&'a [CallerOrCalleeRow], &'a AggregatedProfileValue)>,
+    whole: &AggregatedProfileValue,
     weighing: Weighing,
-) -> Vec<CallRow> {
-    let mut nodes: Vec<(&CallRow, [Tally; 2])> = Vec::new();
+) -> Vec<CallerOrCalleeRow> {
+    let mut nodes: Vec<(&CallerOrCalleeRow, [Tally; 2])> = Vec::new();
     let mut ids: HashMap<(Option<usize>, &str, bool), usize> = HashMap::new();
     let mut children: HashMap<Option<usize>, Vec<usize>> = HashMap::new();
     for (tree, piece) in trees {
@@ -250,7 +276,7 @@ fn join_calls<'a>(
     while let Some(id) = todo.pop() {
         let (row, tallies) = nodes[id];
         let [own, total] = tallies.map(|tally| weighing.amount(tally, whole));
-        rows.push(CallRow { own, total, ..row.clone() });
+        rows.push(CallerOrCalleeRow { own, total, ..row.clone() });
         let mut below = children.remove(&Some(id)).unwrap_or_default();
         let value = |id: &usize| weighing.value(nodes[*id].1[1], 1.0);
         below.sort_by(|one, other| value(other).total_cmp(&value(one)));
@@ -261,19 +287,19 @@ fn join_calls<'a>(
 
 /// Joins the notes of the partial reports. The note on how much of the time range has profiles is recomputed for the whole range. Of each
 /// other kind of note, the first is kept.
-fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
+fn join_notes(pieces: &[AggregatedProfileReport], joined: &AggregatedProfileReport) -> Vec<QueryResultCaveat> {
     let range_ms = joined.until_ms.saturating_sub(joined.from_ms) as f64;
-    let mut notes: Vec<Note> =
+    let mut notes: Vec<QueryResultCaveat> =
         coverage_note(joined.total.measure, joined.total.seconds * 1000.0, range_ms).into_iter().collect();
     // Ignore the notes of a report whose time range lacks the requested profile type. Those notes list the profile types that exist
     // instead, which would be misleading for the whole range.
-    let is_read = |piece: &&Report| !piece.profile_types.is_empty() || joined.profile_types.is_empty();
+    let is_read = |piece: &&AggregatedProfileReport| !piece.profile_types.is_empty() || joined.profile_types.is_empty();
     for note in pieces.iter().filter(is_read).flat_map(|piece| &piece.notes) {
         if note.kind != "partial_coverage" && notes.iter().all(|known| known.kind != note.kind) {
             let text = match note.kind.as_str() {
                 // The original notes contain numbers that apply to only one of the joined reports. Replace them with texts that have no
                 // numbers.
-                "no_duration" if joined.total.measure == Measure::Sum => {
+                "no_duration" if joined.total.measure == AggregationMethod::Sum => {
                     "Profiles without a duration are shown as sums instead of rates."
                 }
                 "no_duration" => {
@@ -282,7 +308,7 @@ fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
                 "stacks_left_out" => "The filter leaves out some stacks.",
                 _ => &note.text,
             };
-            notes.push(Note::new(&note.kind, text));
+            notes.push(QueryResultCaveat::new(&note.kind, text));
         }
     }
     notes

@@ -21,13 +21,13 @@ pub type UtcOffsetFn = fn(i64) -> i64;
 
 /// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `time_zone` is the time zone for texts that do not specify
 /// one.
-pub fn parse_moment_ms(text: &str, now_ms: i64, time_zone: UtcOffsetFn) -> Option<i64> {
+pub fn parse_time_to_unix_ms(text: &str, now_ms: i64, time_zone: UtcOffsetFn) -> Option<i64> {
     let now = i128::from(now_ms) * 1_000_000;
     parse(text.trim(), now, time_zone).map(|ns| saturate(ns.div_euclid(1_000_000)))
 }
 
 /// Parses a time into Unix nanoseconds. Texts without a time zone are read as UTC.
-pub fn parse_moment_ns(text: &str, now_ns: i64) -> Option<i64> {
+pub fn parse_time_to_unix_ns(text: &str, now_ns: i64) -> Option<i64> {
     parse(text.trim(), now_ns.into(), |_| 0).map(saturate)
 }
 
@@ -215,7 +215,7 @@ mod tests {
         assert!(!cases.is_empty());
         for case in cases {
             let text = case["text"].as_str().unwrap();
-            assert_eq!(parse_moment_ms(text, NOW, ahead), case["ms"].as_i64(), "{text:?}");
+            assert_eq!(parse_time_to_unix_ms(text, NOW, ahead), case["ms"].as_i64(), "{text:?}");
         }
     }
 
@@ -227,9 +227,9 @@ mod tests {
     #[test]
     fn numbers() {
         check_cases("numbers", |_| 0);
-        assert_eq!(parse_moment_ms("999999999999999999", NOW, |_| 0), Some(i64::MAX));
-        assert_eq!(parse_moment_ns("1795359540123456789", 0), Some(1_795_359_540_123_456_789));
-        assert_eq!(parse_moment_ns("1795359540.5", 0), Some(1_795_359_540_500_000_000));
+        assert_eq!(parse_time_to_unix_ms("999999999999999999", NOW, |_| 0), Some(i64::MAX));
+        assert_eq!(parse_time_to_unix_ns("1795359540123456789", 0), Some(1_795_359_540_123_456_789));
+        assert_eq!(parse_time_to_unix_ns("1795359540.5", 0), Some(1_795_359_540_500_000_000));
     }
 
     #[test]
@@ -251,8 +251,8 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_text_is_read_or_refused(text in "(now|-|[0-9]{1,20}|[0-9:]{4,8}|[ +.TZ]|\\PC|[a-zA-Z]{1,3}){0,6}") {
-            let _ = parse_moment_ns(&text, i64::MAX);
-            let _ = parse_moment_ms(&text, i64::MIN, |_| HOUR);
+            let _ = parse_time_to_unix_ns(&text, i64::MAX);
+            let _ = parse_time_to_unix_ms(&text, i64::MIN, |_| HOUR);
         }
     }
 }

@@ -12,16 +12,16 @@ pub mod topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use self::level::Deviation;
-use self::topic::Topic;
+use self::level::DeviationFromUsualLevel;
+use self::topic::ServiceOverviewTopic;
 use crate::finding::{Finding, Release};
-use crate::reading::{Note, Reading};
-use crate::report::Place;
+use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
+use crate::report::SourceFileLine;
 
 /// The response of `/api/v1/overview`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Overview")]
-pub struct Overview {
+pub struct ServiceOverviewResponse {
     /// The value of `service_name`.
     pub service: String,
     /// The start of the range that was read.
@@ -35,23 +35,23 @@ pub struct Overview {
     pub releases: Vec<Release>,
     /// Notable changes in the range, such as spikes, that are worth investigating. Unlike the entries of `findings`, they have not passed a
     /// statistical test.
-    pub leads: Vec<Lead>,
+    pub leads: Vec<InvestigationHint>,
     /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
-    pub kinds: Vec<KindOverview>,
+    pub kinds: Vec<MeasurementOverview>,
     /// The costliest endpoints.
-    pub endpoints: Vec<LabelCosts>,
+    pub endpoints: Vec<EndpointOrPodCosts>,
     /// The costliest pods. If the profiles have no pod label, instances or hosts are listed instead.
-    pub pods: Vec<LabelCosts>,
+    pub pods: Vec<EndpointOrPodCosts>,
     /// Instructions for enabling the kinds of profile that the service does not send.
-    pub missing: Vec<MissingKind>,
+    pub missing: Vec<MissingProfileKind>,
     /// Caveats that help to interpret the numbers.
-    pub notes: Vec<Note>,
+    pub notes: Vec<QueryResultCaveat>,
 }
 
 /// A reference to a set of profiles, which a client turns into a link or a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Destination")]
-pub struct Destination {
+pub struct ProfileQueryLink {
     /// The value of `service_name`. Empty for all services.
     pub service: String,
     /// The name of the kind of measurement, such as `cpu` or `memory`.
@@ -74,27 +74,27 @@ pub struct Destination {
 /// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Lead")]
-pub struct Lead {
+pub struct InvestigationHint {
     /// What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`.
     pub kind: String,
     /// One sentence of plain text that describes what was noticed. It contains the function name from `to.function`.
     pub text: String,
     /// The costliest line of the function in `to.function`.
-    pub place: Option<Place>,
+    pub place: Option<SourceFileLine>,
     /// A reference to the profiles that show what `text` describes.
-    pub to: Destination,
+    pub to: ProfileQueryLink,
 }
 
 /// The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindOverview")]
-pub struct KindOverview {
+pub struct MeasurementOverview {
     /// The category of the measurement, such as CPU, waiting or memory.
-    pub topic: Topic,
+    pub topic: ServiceOverviewTopic,
     /// The display name of the measurement.
     pub title: String,
     /// The rate, average or sum over the whole range.
-    pub total: Reading,
+    pub total: AggregatedProfileValue,
     /// The duration of one time step of `series`, in milliseconds.
     pub step_ms: i64,
     /// The start of each time step of `series`, in Unix milliseconds.
@@ -105,22 +105,22 @@ pub struct KindOverview {
     /// third of the requested range is used. `None` if there are too few profiles.
     pub usual: Option<f64>,
     /// The periods in which the series differs from `usual`, the largest difference first.
-    pub deviations: Vec<Deviation>,
+    pub deviations: Vec<DeviationFromUsualLevel>,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
     /// the function calls. If no such function is found, all functions are considered.
-    pub functions: Vec<PlacedFunction>,
+    pub functions: Vec<FunctionWithHottestLine>,
     /// A reference to all profiles of this measurement.
-    pub to: Destination,
+    pub to: ProfileQueryLink,
 }
 
 /// A function with its cost and its costliest source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "PlacedFunction")]
-pub struct PlacedFunction {
+pub struct FunctionWithHottestLine {
     /// The name of the function.
     pub function: String,
     /// The costliest line of the function.
-    pub place: Option<Place>,
+    pub place: Option<SourceFileLine>,
     /// The cost of the function, in the same unit as the total of its measurement, such as cores.
     pub value: f64,
     /// `value` formatted for display.
@@ -130,33 +130,33 @@ pub struct PlacedFunction {
 /// The costs of one endpoint or pod.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LabelCosts")]
-pub struct LabelCosts {
+pub struct EndpointOrPodCosts {
     /// The label value that identifies the endpoint or pod.
     pub value: String,
     /// The cost of the endpoint or pod in each kind of measurement that has samples of it. The order is that of `kinds` in the overview.
-    pub costs: Vec<KindCost>,
+    pub costs: Vec<EndpointOrPodCostOfMeasurement>,
 }
 
 /// The cost of an endpoint or a pod in one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindCost")]
-pub struct KindCost {
+pub struct EndpointOrPodCostOfMeasurement {
     /// The cost formatted for display.
     pub text: String,
     /// The share of the service's cost, from 0 to 1.
     pub share: f64,
     /// A reference to the profiles that have this cost.
-    pub to: Destination,
+    pub to: ProfileQueryLink,
 }
 
 /// A kind of profile that a service does not send.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MissingKind")]
-pub struct MissingKind {
+pub struct MissingProfileKind {
     /// The value of `service_name`.
     pub service: String,
     /// The category of measurement, such as waiting or memory, for which the service has no profiles.
-    pub topic: Topic,
+    pub topic: ServiceOverviewTopic,
     /// How to enable these profiles in the service's SDK. Backticks enclose code.
     pub text: String,
 }
@@ -172,20 +172,20 @@ pub struct TraceReport {
     pub summary: String,
     /// The samples of the request, with one entry per service and kind of measurement. Entries for CPU time come first. Within a kind, the
     /// largest entry comes first.
-    pub parts: Vec<TracePart>,
+    pub parts: Vec<TraceSamplesInService>,
     /// What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the
     /// services waited for in the whole range.
-    pub waits: Vec<Lead>,
+    pub waits: Vec<InvestigationHint>,
     /// The services among those examined that do not record waiting time.
-    pub missing: Vec<MissingKind>,
+    pub missing: Vec<MissingProfileKind>,
     /// Caveats that help to interpret the result.
-    pub notes: Vec<Note>,
+    pub notes: Vec<QueryResultCaveat>,
 }
 
 /// The samples of a request in one service and one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TracePart")]
-pub struct TracePart {
+pub struct TraceSamplesInService {
     /// The display name of the kind of measurement.
     pub title: String,
     /// The endpoint of most of the samples. It can be empty.
@@ -199,30 +199,30 @@ pub struct TracePart {
     /// The sum of the samples, formatted for display.
     pub text: String,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime.
-    pub functions: Vec<PlacedFunction>,
+    pub functions: Vec<FunctionWithHottestLine>,
     /// A reference to the profiles with these samples.
-    pub to: Destination,
+    pub to: ProfileQueryLink,
 }
 
 /// The response of `/api/v1/readings/why-empty`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "EmptyReason")]
-pub struct EmptyReason {
+pub struct EmptyResultReason {
     /// A code for why the query result is empty: `no_type`, `no_label`, `no_match` or `no_samples`. The code is empty in two cases: the
     /// service has no profiles at all in the range, or the query does match profiles.
     pub reason: String,
     /// The reason in a few sentences of plain text. Backticks enclose code.
     pub text: String,
     /// Suggested alternative queries, the best first.
-    pub steps: Vec<NextStep>,
+    pub steps: Vec<SuggestedQuery>,
 }
 
 /// A suggested query to try after an empty result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "NextStep")]
-pub struct NextStep {
+pub struct SuggestedQuery {
     /// The suggestion, as an instruction to the user.
     pub text: String,
     /// A reference to the suggested profiles.
-    pub to: Destination,
+    pub to: ProfileQueryLink,
 }

@@ -20,22 +20,22 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    GroupByValues, GroupSumsByPushSummary, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushCoverage,
+    GroupByValues, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushTimesAndSums, SampleSumsForGroupByValues,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{Labels, ProfileType, is_snapshot_type, label_name};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::hourly::{HourlySum, HourlySumPlan};
-pub use self::periods::PushPeriod;
+pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
+pub use self::periods::ConsecutivePushes;
 use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
 use self::twins::twins_note;
 pub use self::weight_groups::EqualWeightProfiles;
 use self::weight_groups::weigh_snapshots;
-use crate::amount::{format_rate_or_amount, format_value};
+use crate::amount::{format_rate_or_amount_with_unit, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
 
@@ -45,11 +45,11 @@ const COVERED_PART_MIN: f64 = 0.8;
 /// every five minutes is 10 %, and so gets no warning.
 const PROFILED_PART_MIN: f64 = 0.09;
 
-/// How the value of a [`Reading`] is aggregated: as a rate, an average or a sum.
+/// How the value of a [`AggregatedProfileValue`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "Measure")]
-pub enum Measure {
+pub enum AggregationMethod {
     /// An amount, such as CPU time, per second. Only the time that is covered by profiles counts.
     Rate,
     /// The average of a snapshot value, such as memory in use. It is averaged over the pushes of each process, and then over the processes.
@@ -62,7 +62,7 @@ pub enum Measure {
 /// The rate, average or sum of all selected profiles, or of one group of them in a group-by query.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Reading")]
-pub struct Reading {
+pub struct AggregatedProfileValue {
     /// The exact sum of the profiles' sample values, as they are stored.
     pub sum: i64,
     /// The number of pushed profiles. For a group, this includes the profiles of the group's processes that have no samples of the group.
@@ -76,7 +76,7 @@ pub struct Reading {
     /// The average number of processes that ran at once during `seconds`.
     pub processes: f64,
     /// Whether `value` is a rate, an average or a sum.
-    pub measure: Measure,
+    pub measure: AggregationMethod,
     /// The number to show.
     pub value: f64,
     /// The unit of `value`, such as `cores`, `bytes/s` or `bytes`.
@@ -100,7 +100,7 @@ pub struct Reading {
 /// A caveat that helps to interpret a result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Note")]
-pub struct Note {
+pub struct QueryResultCaveat {
     /// A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`,
     /// `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`,
     /// `several_versions` and others.
@@ -109,7 +109,7 @@ pub struct Note {
     pub text: String,
 }
 
-impl Note {
+impl QueryResultCaveat {
     /// Creates a note.
     pub fn new(kind: &str, text: impl Into<String>) -> Self {
         Self { kind: kind.to_owned(), text: text.into() }
@@ -126,15 +126,15 @@ impl Note {
 
 /// The profiles of one type that one process pushed: when it pushed them, and what their sample values add up to.
 #[derive(Clone, Debug)]
-pub struct ProcessPushes {
+pub struct ProcessPushHistory {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
     /// profile type, are left out.
     pub labels: Labels,
     /// The periods in which the process pushed profiles, oldest first.
-    pub periods: Vec<PushPeriod>,
+    pub periods: Vec<ConsecutivePushes>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
-    groups: Vec<GroupSumsByPushSummary>,
+    groups: Vec<SampleSumsForGroupByValues>,
     /// The weight of each profile of this process in the average of a snapshot value, such as memory in use. A process that pushes less
     /// often gets a higher weight.
     snapshot_weight: f64,
@@ -164,7 +164,7 @@ struct Cohort {
 /// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of the [`Cohort`]s that they belong to.
 #[derive(Debug, Default)]
 struct GroupTally {
-    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `Readings::processes`. The second
+    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::processes`. The second
     /// selects an entry in that process's `groups`.
     members: Vec<(usize, usize)>,
     cohorts: BTreeSet<usize>,
@@ -178,7 +178,7 @@ impl GroupTally {
 
 /// The query parameters that are needed to compute rates and averages.
 #[derive(Clone, Debug)]
-pub struct ReadingQueryParams {
+pub struct ProfileAggregationParams {
     /// One of the profile types that were read. All of them have the same meaning and unit.
     pub profile_type: ProfileType,
     /// The queried time range, and its division into the time steps of a chart.
@@ -191,8 +191,8 @@ pub struct ReadingQueryParams {
 
 /// The rates, averages or sums of the profiles that one query selects: in total, per group-by group, and over time.
 #[derive(Debug)]
-pub struct Readings {
-    measure: Measure,
+pub struct AggregatedProfileValues {
+    measure: AggregationMethod,
     unit: String,
     rate_unit: String,
     /// The factor that converts a stored value per second to `rate_unit`. For example, it is 1e-9 for nanoseconds per second to cores.
@@ -201,7 +201,7 @@ pub struct Readings {
     sample_labels: SampleLabelNames,
     /// Number of profile types that were read.
     parts: usize,
-    processes: Vec<ProcessPushes>,
+    processes: Vec<ProcessPushHistory>,
     /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
     /// length of these spans.
     spans: Vec<(i64, i64)>,
@@ -211,14 +211,14 @@ pub struct Readings {
     groups: BTreeMap<GroupByValues, GroupTally>,
 }
 
-impl Readings {
+impl AggregatedProfileValues {
     /// Computes the rates, averages or sums. `pushes_by_profile_type` has one entry per profile type. Each entry says when the processes
     /// pushed profiles, and what the values of those profiles add up to.
     ///
     /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `pushes_by_profile_type`
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
-    pub fn new(pushes_by_profile_type: Vec<PushCoverage>, params: ReadingQueryParams) -> Self {
-        let ReadingQueryParams { profile_type, steps, group_by, sample_labels } = params;
+    pub fn new(pushes_by_profile_type: Vec<PushTimesAndSums>, params: ProfileAggregationParams) -> Self {
+        let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
         let are_states =
             is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);
         let part_count = pushes_by_profile_type.len();
@@ -241,7 +241,7 @@ impl Readings {
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);
                 }
-                ProcessPushes {
+                ProcessPushHistory {
                     labels: process.labels,
                     periods,
                     part,
@@ -258,7 +258,7 @@ impl Readings {
         let spans = extend_to_edges(&mut periods, steps.range().end().0);
         let (rate_unit, rate_scale) = rate_unit_and_factor(&profile_type);
         let mut readings = Self {
-            measure: if are_states { Measure::Average } else { Measure::Rate },
+            measure: if are_states { AggregationMethod::Average } else { AggregationMethod::Rate },
             unit: profile_type.sample_unit,
             rate_unit,
             rate_scale,
@@ -301,7 +301,7 @@ impl Readings {
             cohort.profiled_seconds +=
                 process.periods.iter().map(|period| period.duration_ns as f64 / 1e9).sum::<f64>();
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
-            cohort.process_ms += process.periods.iter().map(PushPeriod::process_ms).sum::<f64>();
+            cohort.process_ms += process.periods.iter().map(ConsecutivePushes::process_ms).sum::<f64>();
             cohort.spans.extend(unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))));
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
@@ -319,37 +319,37 @@ impl Readings {
     }
 
     /// Returns the rate, average or sum of all selected profiles.
-    pub fn total(&self) -> Reading {
+    pub fn total(&self) -> AggregatedProfileValue {
         self.read(&self.total)
     }
 
     /// Returns the rate, average or sum of each group, sorted by the group's label values. Empty without group-by labels.
-    pub fn groups(&self) -> Vec<(GroupByValues, Reading)> {
+    pub fn values_by_label_group(&self) -> Vec<(GroupByValues, AggregatedProfileValue)> {
         self.groups.iter().map(|(group, tally)| (group.clone(), self.read(tally))).collect()
     }
 
     /// The processes that pushed the selected profiles.
-    pub fn processes(&self) -> &[ProcessPushes] {
+    pub fn processes(&self) -> &[ProcessPushHistory] {
         &self.processes
     }
 
     /// Whether some of the processes are pools. A pool is a precomputed sum over many similar processes, which is treated as one process.
     /// Only rates can be computed from pools, and a [`EqualWeightProfiles`] cannot select individual processes within a pool.
-    pub fn has_pooled_processes(&self) -> bool {
+    pub fn has_sums_over_multiple_processes(&self) -> bool {
         self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
     }
 
     /// Returns, for each service, the names of the labels whose values differ between the samples of one push, such as `handler`.
-    pub fn sample_labels(&self) -> &SampleLabelNames {
+    pub fn per_sample_label_names(&self) -> &SampleLabelNames {
         &self.sample_labels
     }
 
     /// Returns the caveats that a reader of the numbers needs, such as gaps in the profiles or an active sampling rule.
-    pub fn notes(&self) -> Vec<Note> {
+    pub fn notes(&self) -> Vec<QueryResultCaveat> {
         let range = self.steps.range();
         let range_ms = range.end().0.saturating_sub(range.start().0) as f64;
         let covered_ms = length(&self.spans) as f64;
-        let mut notes: Vec<Note> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
+        let mut notes: Vec<QueryResultCaveat> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
         let periods = self.processes.iter().flat_map(|process| &process.periods);
         let untimed: u64 = periods
             .filter(|period| period.represented_duration_ms() == 0 && period.sum != 0)
@@ -358,15 +358,17 @@ impl Readings {
         let subject = if untimed == 1 { "1 profile has".to_owned() } else { format!("{untimed} profiles have") };
         match (untimed, self.measure) {
             (0, _) => {}
-            (_, Measure::Sum) => notes
-                .push(Note::new("no_duration", format!("{subject} no duration, so sums are shown instead of rates."))),
+            (_, AggregationMethod::Sum) => notes.push(QueryResultCaveat::new(
+                "no_duration",
+                format!("{subject} no duration, so sums are shown instead of rates."),
+            )),
             _ => {
                 let text =
                     format!("{subject} no duration. The rate spreads this amount over the time of the other profiles.");
-                notes.push(Note::new("no_duration", text));
+                notes.push(QueryResultCaveat::new("no_duration", text));
             }
         }
-        if self.measure == Measure::Rate {
+        if self.measure == AggregationMethod::Rate {
             notes.extend(sampling_note(&self.processes).or_else(|| self.note_short_profiles()));
             notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
         }
@@ -376,19 +378,19 @@ impl Readings {
     /// Returns a warning if the profiler ran for only a small part of the time. The rate assumes that the load between profiles equals the
     /// load during them. That holds for a periodic profiler, but not for one that runs once per request. The data does not show which of
     /// the two was used.
-    fn note_short_profiles(&self) -> Option<Note> {
+    fn note_short_profiles(&self) -> Option<QueryResultCaveat> {
         let periods = self.processes.iter().flat_map(|process| &process.periods);
         let (sum, weighted) = periods.fold((0.0, 0.0), |(sum, weighted), period| {
             (sum + period.sum as f64, weighted + period.sum as f64 * period.weight)
         });
         let text = || {
             let part = format_percent(sum / weighted);
-            let least = format_rate_or_amount(sum * self.scale(), &self.rate_unit);
+            let least = format_rate_or_amount_with_unit(sum * self.scale(), &self.rate_unit);
             format!(
                 "The profiles last {part} of the time, and the rate assumes the same load between them. If they hold all the work, it is {least}."
             )
         };
-        (sum < weighted * PROFILED_PART_MIN).then(|| Note::new("short_profiles", text()))
+        (sum < weighted * PROFILED_PART_MIN).then(|| QueryResultCaveat::new("short_profiles", text()))
     }
 
     /// Iterates over the sums that make up one group. Each item is a process, one of its periods of consecutive pushes, and the group's sum
@@ -396,42 +398,46 @@ impl Readings {
     fn contributions<'a>(
         &'a self,
         tally: &'a GroupTally,
-    ) -> impl Iterator<Item = (&'a ProcessPushes, &'a PushPeriod, i64)> {
+    ) -> impl Iterator<Item = (&'a ProcessPushHistory, &'a ConsecutivePushes, i64)> {
         tally.members.iter().flat_map(|&(process, group)| {
             let process = &self.processes[process];
             process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.periods[at as usize], sum))
         })
     }
 
-    fn weight(&self, process: &ProcessPushes, period: &PushPeriod) -> f64 {
-        if self.measure == Measure::Average { process.snapshot_weight } else { period.weight }
+    fn weight(&self, process: &ProcessPushHistory, period: &ConsecutivePushes) -> f64 {
+        if self.measure == AggregationMethod::Average { process.snapshot_weight } else { period.weight }
     }
 
     /// Decides whether a group is shown as an average, a rate or a sum. Snapshot values, such as memory in use, are always averaged. Other
     /// values become a rate if at least half of their sum comes from profiles with a duration.
-    fn measure_of(&self, tally: &GroupTally) -> Measure {
-        if self.measure == Measure::Average {
-            return Measure::Average;
+    fn measure_of(&self, tally: &GroupTally) -> AggregationMethod {
+        if self.measure == AggregationMethod::Average {
+            return AggregationMethod::Average;
         }
         // Add the values of profiles that have a duration, and subtract those of the other profiles. The sign of the result shows which of
         // the two make up most of the sum.
-        let balance = |(_, period, sum): (_, &PushPeriod, i64)| {
+        let balance = |(_, period, sum): (_, &ConsecutivePushes, i64)| {
             i128::from(sum).abs() * if period.represented_duration_ms() > 0 { 1 } else { -1 }
         };
         let has_time = tally.cohorts.iter().any(|cohort| !self.cohorts[*cohort].spans.is_empty());
-        if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 { Measure::Rate } else { Measure::Sum }
+        if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 {
+            AggregationMethod::Rate
+        } else {
+            AggregationMethod::Sum
+        }
     }
 
     /// Returns the factor that converts a weighted sum to the rate or average of the whole selection.
     fn scale(&self) -> f64 {
         match self.measure {
-            Measure::Rate => self.rate_scale * 1000.0 / length(&self.spans) as f64,
-            Measure::Average => 1.0 / self.cohorts.iter().map(|cohort| cohort.weighted_pushes).sum::<f64>(),
-            Measure::Sum => 1.0,
+            AggregationMethod::Rate => self.rate_scale * 1000.0 / length(&self.spans) as f64,
+            AggregationMethod::Average => 1.0 / self.cohorts.iter().map(|cohort| cohort.weighted_pushes).sum::<f64>(),
+            AggregationMethod::Sum => 1.0,
         }
     }
 
-    fn read(&self, tally: &GroupTally) -> Reading {
+    fn read(&self, tally: &GroupTally) -> AggregatedProfileValue {
         let cohorts = || tally.cohorts.iter().map(|cohort| &self.cohorts[*cohort]);
         let mut sum = 0_i64;
         let mut weighted_sum = 0.0;
@@ -448,26 +454,26 @@ impl Readings {
         let divide = |value: f64, divisor: f64| if divisor > 0.0 { value / divisor } else { 0.0 };
         let measure = self.measure_of(tally);
         let (value, per_process, together) = match measure {
-            Measure::Rate => {
+            AggregationMethod::Rate => {
                 // Divide by the time that all selected profiles cover, even if the profiles of this group-by group cover less. The rates of
                 // all groups then add up to the total rate.
                 let [rate, per_process] =
                     [all_ms, process_ms].map(|ms| divide(weighted_sum * 1000.0, ms) * self.rate_scale);
                 (rate, per_process, rate)
             }
-            Measure::Average => {
+            AggregationMethod::Average => {
                 let average = divide(weighted_sum, cohorts().map(|cohort| cohort.weighted_pushes).sum());
                 (average, average, average * divide(process_ms, all_ms))
             }
-            Measure::Sum => (
+            AggregationMethod::Sum => (
                 sum as f64,
                 divide(sum as f64, cohorts().map(|cohort| cohort.processes.len() as f64).sum()),
                 sum as f64,
             ),
         };
-        let value_unit = if measure == Measure::Rate { &self.rate_unit } else { &self.unit };
+        let value_unit = if measure == AggregationMethod::Rate { &self.rate_unit } else { &self.unit };
         let (first_ms, last_ms) = times.unwrap_or_default();
-        Reading {
+        AggregatedProfileValue {
             sum,
             profiles: cohorts().map(|cohort| cohort.pushes).sum(),
             seconds: own_ms / 1000.0,
@@ -480,7 +486,7 @@ impl Readings {
             measure,
             value,
             value_unit: value_unit.clone(),
-            text: format_rate_or_amount(value, value_unit),
+            text: format_rate_or_amount_with_unit(value, value_unit),
             per_process,
             together,
             first_ms,
@@ -491,17 +497,17 @@ impl Readings {
 }
 
 /// Returns a warning if profiles cover less than [`COVERED_PART_MIN`] of the queried range.
-pub(crate) fn coverage_note(measure: Measure, covered_ms: f64, range_ms: f64) -> Option<Note> {
+pub(crate) fn coverage_note(measure: AggregationMethod, covered_ms: f64, range_ms: f64) -> Option<QueryResultCaveat> {
     let measure = match measure {
-        Measure::Rate => "rate",
+        AggregationMethod::Rate => "rate",
         // A single snapshot, such as an uploaded heap profile, covers almost no time. A warning about that would not help, so require at
         // least a second.
-        Measure::Average if covered_ms >= 1000.0 => "average",
-        Measure::Average | Measure::Sum => return None,
+        AggregationMethod::Average if covered_ms >= 1000.0 => "average",
+        AggregationMethod::Average | AggregationMethod::Sum => return None,
     };
     let [covered, range] = [covered_ms, range_ms].map(|ms| format_value(ms * 1e6, "nanoseconds"));
     let text = format!("Profiles cover {covered} of the range of {range}. The {measure} is for that time.");
-    (covered_ms < range_ms * COVERED_PART_MIN).then(|| Note::new("partial_coverage", text))
+    (covered_ms < range_ms * COVERED_PART_MIN).then(|| QueryResultCaveat::new("partial_coverage", text))
 }
 
 /// Returns the unit in which a profile type's rate is shown, such as `cores`. Also returns the factor that converts a stored value per

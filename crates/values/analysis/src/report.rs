@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::amount::format_rate_or_amount;
+use crate::amount::format_rate_or_amount_with_unit;
 use crate::kind::{is_same_measurement, most_common_profile_type};
 use crate::money::{Prices, YearlyCost};
-use crate::reading::{Measure, Note, Reading};
+use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
 /// The response of `/api/v1/readings`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Report")]
-pub struct Report {
+pub struct AggregatedProfileReport {
     /// The IDs of the profile types that were read. Empty if the requested kind of measurement, such as `memory`, matched no profiles.
     pub profile_types: Vec<String>,
     /// The unit of all sums.
@@ -25,10 +25,10 @@ pub struct Report {
     /// The end of the range that was read.
     pub until_ms: i64,
     /// The rate, average or sum of all selected profiles.
-    pub total: Reading,
+    pub total: AggregatedProfileValue,
     /// One row for each combination of values of the `groupBy` labels, largest value first.
     #[serde(default)]
-    pub groups: Vec<GroupRow>,
+    pub groups: Vec<LabelGroupRow>,
     /// The number of groups that were found. `groups` has fewer rows if the request limits their number.
     #[serde(default)]
     pub groups_found: usize,
@@ -59,38 +59,43 @@ pub struct Report {
     /// The binaries whose frames are only addresses because debug information is missing, costliest first. They are
     /// included if functions are requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unnamed_binaries: Vec<BinaryRow>,
+    pub unnamed_binaries: Vec<BinaryWithoutSymbolsRow>,
     /// The requested function and the tree of its callers, as rows in preorder. Empty if the function has no cost.
     #[serde(default)]
-    pub callers: Vec<CallRow>,
+    pub callers: Vec<CallerOrCalleeRow>,
     /// The requested function and the tree of its callees, as rows in preorder. If the request names no function, it is the whole call tree
     /// below a root named `total`.
     #[serde(default)]
-    pub callees: Vec<CallRow>,
+    pub callees: Vec<CallerOrCalleeRow>,
     /// The cost of each source line of the requested function, sorted by file and line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lines: Vec<LineRow>,
     /// The costliest source line of each function, keyed by the function's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub places: BTreeMap<String, Place>,
+    pub places: BTreeMap<String, SourceFileLine>,
     /// The stack filter of the request. Clients use it to verify that the filter was applied, because older servers
     /// ignore the parameter.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
     /// The flame graph.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tree: Option<ScaledTree>,
+    pub tree: Option<ScaledFlameGraph>,
     /// The prices that the costs per year assume. `None` if the measurement has no price.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prices: Option<Prices>,
     /// Caveats that help to interpret the numbers.
     #[serde(default)]
-    pub notes: Vec<Note>,
+    pub notes: Vec<QueryResultCaveat>,
 }
 
-impl Report {
+impl AggregatedProfileReport {
     /// Creates a report that has nothing but its total.
-    pub fn new(profile_types: Vec<String>, unit: String, (from_ms, until_ms): (i64, i64), total: Reading) -> Self {
+    pub fn new(
+        profile_types: Vec<String>,
+        unit: String,
+        (from_ms, until_ms): (i64, i64),
+        total: AggregatedProfileValue,
+    ) -> Self {
         Self {
             profile_types,
             unit,
@@ -122,9 +127,9 @@ impl Report {
     /// Adds the cost per year to the total, the groups, the functions and the packages. Only cores and memory in use have a price.
     pub fn apply_prices(&mut self, prices: &Prices) {
         let is_heap = self.profile_types.iter().all(|id| is_same_measurement(id, most_common_profile_type("memory")));
-        let cost_of = |reading: &Reading| match reading.measure {
-            Measure::Rate if reading.value_unit == "cores" => prices.yearly_cost_of_cores(reading.together),
-            Measure::Average if is_heap => prices.yearly_cost_of_memory(reading.together),
+        let cost_of = |reading: &AggregatedProfileValue| match reading.measure {
+            AggregationMethod::Rate if reading.value_unit == "cores" => prices.yearly_cost_of_cores(reading.together),
+            AggregationMethod::Average if is_heap => prices.yearly_cost_of_memory(reading.together),
             _ => None,
         };
         let Some(total) = cost_of(&self.total).filter(|_| self.total.profiles > 0) else { return };
@@ -141,12 +146,12 @@ impl Report {
 /// The result for one combination of values of the `groupBy` labels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "GroupRow")]
-pub struct GroupRow {
+pub struct LabelGroupRow {
     /// The values of the `groupBy` labels. A label that the group lacks is left out.
     pub labels: BTreeMap<String, String>,
     /// The rate, average or sum of the group's profiles.
     #[serde(flatten)]
-    pub reading: Reading,
+    pub reading: AggregatedProfileValue,
     /// The fraction that this group contributes to the total of all selected profiles, from 0 to 1.
     pub share: f64,
     /// The group's rate, average or sum in each time step.
@@ -160,7 +165,7 @@ pub struct GroupRow {
 /// The cost of one part of the selected profiles, such as a function, a package or a source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Amount")]
-pub struct Amount {
+pub struct CostWithShareOfTotal {
     /// The exact sum of the sample values, as they are stored in the profiles.
     pub sum: i64,
     /// The rate, average or sum. Its unit is the `value_unit` of the response's `total`.
@@ -175,11 +180,17 @@ pub struct Amount {
     pub cost: Option<YearlyCost>,
 }
 
-impl Amount {
+impl CostWithShareOfTotal {
     /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total_of_all_profiles`.
-    pub fn new(sum: i64, value: f64, total_of_all_profiles: &Reading) -> Self {
+    pub fn new(sum: i64, value: f64, total_of_all_profiles: &AggregatedProfileValue) -> Self {
         let share = if total_of_all_profiles.value == 0.0 { 0.0 } else { value / total_of_all_profiles.value };
-        Self { sum, value, share, text: format_rate_or_amount(value, &total_of_all_profiles.value_unit), cost: None }
+        Self {
+            sum,
+            value,
+            share,
+            text: format_rate_or_amount_with_unit(value, &total_of_all_profiles.value_unit),
+            cost: None,
+        }
     }
 }
 
@@ -190,9 +201,9 @@ pub struct FunctionRow {
     pub function: String,
     /// The cost of the function itself.
     #[serde(rename = "self")]
-    pub own: Amount,
+    pub own: CostWithShareOfTotal,
     /// The cost including callees. A stack that contains the function several times counts once.
-    pub total: Amount,
+    pub total: CostWithShareOfTotal,
     /// The number of services in which the function costs something.
     pub services: usize,
     /// The function's self cost in each time step; `None` if no profile starts in the step. It is the function's share of the step's
@@ -211,14 +222,14 @@ pub struct FunctionRow {
 /// A line of source code.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Place")]
-pub struct Place {
+pub struct SourceFileLine {
     /// The path of the file, as recorded in the profile.
     pub file: String,
     /// The line number, or 0 if the profile has none.
     pub line: i64,
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for SourceFileLine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if self.line > 0 { write!(f, "{}:{}", self.file, self.line) } else { f.write_str(&self.file) }
     }
@@ -229,17 +240,17 @@ impl std::fmt::Display for Place {
 pub struct LineRow {
     /// The file and the line.
     #[serde(flatten)]
-    pub place: Place,
+    pub place: SourceFileLine,
     /// The line at which the function begins, or 0.
     pub start_line: i64,
     /// The cost of the line itself.
     #[serde(rename = "self")]
-    pub own: Amount,
+    pub own: CostWithShareOfTotal,
     /// The cost of the line, including the functions that it calls and those that were inlined into it.
-    pub total: Amount,
+    pub total: CostWithShareOfTotal,
     /// The part of `total` that is spent in each inlined function, by its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub inlined: BTreeMap<String, Amount>,
+    pub inlined: BTreeMap<String, CostWithShareOfTotal>,
 }
 
 /// The cost of one package.
@@ -249,7 +260,7 @@ pub struct PackageRow {
     pub package: String,
     /// The sum of the self costs of the package's functions, which exclude their callees.
     #[serde(rename = "self")]
-    pub own: Amount,
+    pub own: CostWithShareOfTotal,
     /// The number of services in which the package costs something.
     pub services: usize,
 }
@@ -257,12 +268,12 @@ pub struct PackageRow {
 /// The cost of the addresses without names in one program or library.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "BinaryRow")]
-pub struct BinaryRow {
+pub struct BinaryWithoutSymbolsRow {
     /// The file name of the program or library.
     pub binary: String,
     /// The sum of the self costs of the binary's addresses that have no function name.
     #[serde(rename = "self")]
-    pub own: Amount,
+    pub own: CostWithShareOfTotal,
     /// The command that uploads the binary's debug information. It is meant for a POSIX shell in the folder of the
     /// file.
     pub command: String,
@@ -271,7 +282,7 @@ pub struct BinaryRow {
 /// One line in a tree of callers or callees.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "CallRow")]
-pub struct CallRow {
+pub struct CallerOrCalleeRow {
     /// The distance from the requested function, which has depth 0.
     pub depth: usize,
     /// The name of the function.
@@ -279,9 +290,9 @@ pub struct CallRow {
     /// In a list of callees, the self cost of this row's function. In a list of callers, the self cost of the requested function when it is
     /// called through this path.
     #[serde(rename = "self")]
-    pub own: Amount,
+    pub own: CostWithShareOfTotal,
     /// The cost of all stacks that take this path.
-    pub total: Amount,
+    pub total: CostWithShareOfTotal,
     /// If true, the row is not a function. It is the sum of the rows below the same parent that were left out because of the row limit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub other: bool,
@@ -290,7 +301,7 @@ pub struct CallRow {
 /// A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ScaledTree")]
-pub struct ScaledTree {
+pub struct ScaledFlameGraph {
     /// The bars of the flame graph.
     pub flamebearer: Flamebearer,
     /// The factor that turns the value of a bar into a value in `value_unit`.
@@ -315,18 +326,18 @@ pub struct Flamebearer {
 /// The response of `/api/v1/readings/types`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindList")]
-pub struct KindList {
+pub struct MeasurementKindList {
     /// The kinds of measurement in the selected profiles, the most common kinds first.
-    pub kinds: Vec<KindRow>,
+    pub kinds: Vec<MeasurementKindRow>,
     /// Caveats about the list.
     #[serde(default)]
-    pub notes: Vec<Note>,
+    pub notes: Vec<QueryResultCaveat>,
 }
 
 /// One kind of measurement, such as `cpu`, and the profile types that contain it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindRow")]
-pub struct KindRow {
+pub struct MeasurementKindRow {
     /// The name of the kind of measurement, such as `cpu`. A query accepts it in place of a profile type ID.
     pub name: String,
     /// The IDs of the profile types that a query for `name` reads.
@@ -335,7 +346,7 @@ pub struct KindRow {
     pub unit: String,
     /// `average` for a snapshot value such as memory in use, otherwise `rate`. If the profiles have no duration, a query returns a sum
     /// instead of a rate.
-    pub measure: Measure,
+    pub measure: AggregationMethod,
 }
 
 #[cfg(test)]
@@ -345,56 +356,73 @@ pub(crate) mod tests {
     use super::*;
 
     /// Returns a test value that represents a CPU rate of `value` cores.
-    pub(crate) fn cores(value: f64) -> Reading {
-        Reading { measure: Measure::Rate, value, value_unit: "cores".to_owned(), ..Reading::default() }
+    pub(crate) fn cores(value: f64) -> AggregatedProfileValue {
+        AggregatedProfileValue {
+            measure: AggregationMethod::Rate,
+            value,
+            value_unit: "cores".to_owned(),
+            ..AggregatedProfileValue::default()
+        }
     }
 
     #[test]
     fn only_cores_and_memory_in_use_have_a_price() {
         let price = |id: &str, measure, unit: &str, prices: &Prices| {
-            let total = Reading {
+            let total = AggregatedProfileValue {
                 measure,
                 value: 1.0,
                 together: 2.0,
                 profiles: 1,
                 value_unit: unit.to_owned(),
-                ..Reading::default()
+                ..AggregatedProfileValue::default()
             };
-            let mut report = Report::new(vec![id.to_owned()], String::new(), (1, 2), total.clone());
-            report.functions = vec![FunctionRow { own: Amount::new(1, 0.25, &total), ..FunctionRow::default() }];
+            let mut report = AggregatedProfileReport::new(vec![id.to_owned()], String::new(), (1, 2), total.clone());
+            report.functions =
+                vec![FunctionRow { own: CostWithShareOfTotal::new(1, 0.25, &total), ..FunctionRow::default() }];
             report.apply_prices(prices);
-            assert_eq!(serde_json::from_value::<Report>(serde_json::to_value(&report).unwrap()).unwrap(), report);
+            assert_eq!(
+                serde_json::from_value::<AggregatedProfileReport>(serde_json::to_value(&report).unwrap()).unwrap(),
+                report
+            );
             assert_eq!(report.prices.is_some(), report.total.cost.is_some());
             report.functions[0].own.cost.as_ref().map(|cost| cost.text.clone())
         };
         let usual = Prices::default();
         let with_memory = Prices::new(0.0425, f64::from(1 << 30), "USD");
-        assert_eq!(price(most_common_profile_type("cpu"), Measure::Rate, "cores", &usual).as_deref(), Some("$190"));
-        assert_eq!(price(most_common_profile_type("cpu"), Measure::Sum, "nanoseconds", &usual), None);
-        assert_eq!(price(most_common_profile_type("wall"), Measure::Rate, "seconds/s", &usual), None);
-        assert_eq!(price(most_common_profile_type("memory"), Measure::Average, "bytes", &usual), None);
         assert_eq!(
-            price(most_common_profile_type("memory"), Measure::Average, "bytes", &with_memory).as_deref(),
+            price(most_common_profile_type("cpu"), AggregationMethod::Rate, "cores", &usual).as_deref(),
+            Some("$190")
+        );
+        assert_eq!(price(most_common_profile_type("cpu"), AggregationMethod::Sum, "nanoseconds", &usual), None);
+        assert_eq!(price(most_common_profile_type("wall"), AggregationMethod::Rate, "seconds/s", &usual), None);
+        assert_eq!(price(most_common_profile_type("memory"), AggregationMethod::Average, "bytes", &usual), None);
+        assert_eq!(
+            price(most_common_profile_type("memory"), AggregationMethod::Average, "bytes", &with_memory).as_deref(),
             Some("$4,400")
         );
-        assert_eq!(price(most_common_profile_type("alloc"), Measure::Rate, "bytes/s", &with_memory), None);
-        assert_eq!(price(most_common_profile_type("goroutines"), Measure::Average, "count", &with_memory), None);
+        assert_eq!(price(most_common_profile_type("alloc"), AggregationMethod::Rate, "bytes/s", &with_memory), None);
+        assert_eq!(
+            price(most_common_profile_type("goroutines"), AggregationMethod::Average, "count", &with_memory),
+            None
+        );
     }
 
     #[test]
     fn a_report_survives_json_with_the_documented_names() {
         let total = cores(2.0);
-        let mut report = Report::new(vec!["a:b:c:d:e".to_owned()], "c".to_owned(), (1, 2), total.clone());
+        let mut report =
+            AggregatedProfileReport::new(vec!["a:b:c:d:e".to_owned()], "c".to_owned(), (1, 2), total.clone());
         let labels = [("pod".to_owned(), "a".to_owned())].into();
-        let own = Amount::new(5, 0.5, &total);
-        report.groups = vec![GroupRow { labels, reading: total, share: 1.0, series: vec![None], sums: Vec::new() }];
-        report.callers = vec![CallRow { own, other: true, ..CallRow::default() }];
+        let own = CostWithShareOfTotal::new(5, 0.5, &total);
+        report.groups =
+            vec![LabelGroupRow { labels, reading: total, share: 1.0, series: vec![None], sums: Vec::new() }];
+        report.callers = vec![CallerOrCalleeRow { own, other: true, ..CallerOrCalleeRow::default() }];
         let document = serde_json::to_value(&report).unwrap();
         assert_eq!((&document["groups"][0]["value"], &document["groups"][0]["series"]), (&json!(2.0), &json!([null])));
         assert_eq!(
             document["callers"][0]["self"],
             json!({"sum": 5, "value": 0.5, "share": 0.25, "text": "0.500 cores"})
         );
-        assert_eq!(serde_json::from_value::<Report>(document).unwrap(), report);
+        assert_eq!(serde_json::from_value::<AggregatedProfileReport>(document).unwrap(), report);
     }
 }

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::TimestampMs;
 use flamelake_model::coverage::GroupByValues;
-use flamelake_model::function_series::FunctionSeries;
+use flamelake_model::function_series::FunctionSeriesResult;
 
-use crate::cost::{Cost, SelfAndTotalCost};
+use crate::cost::{SampleCost, SelfAndTotalCost};
 use crate::reading::TimeSteps;
 use crate::report::FunctionRow;
 
@@ -20,33 +20,33 @@ use crate::report::FunctionRow;
 pub struct CostsByTimeStep {
     /// The time steps of the chart. With `None`, the whole range is one step.
     steps: Option<TimeSteps>,
-    all: Vec<Cost>,
-    groups: BTreeMap<GroupByValues, BTreeMap<usize, Cost>>,
+    all: Vec<SampleCost>,
+    groups: BTreeMap<GroupByValues, BTreeMap<usize, SampleCost>>,
     functions: HashMap<String, Vec<SelfAndTotalCost>>,
 }
 
 impl CostsByTimeStep {
     /// Creates a cost of zero for each of the time steps. With `None`, the whole range is one step.
     pub fn new(steps: Option<TimeSteps>) -> Self {
-        let all = vec![Cost::default(); steps.map_or(1, TimeSteps::count)];
+        let all = vec![SampleCost::default(); steps.map_or(1, TimeSteps::count)];
         Self { steps, all, groups: BTreeMap::new(), functions: HashMap::new() }
     }
 
     /// Creates the costs for a query without time steps or group-by labels. `total` is the cost of the whole range.
-    pub fn from_total(total: Cost) -> Self {
+    pub fn from_total(total: SampleCost) -> Self {
         let groups = (!total.is_zero()).then(|| (GroupByValues::new(), [(0, total)].into())).into_iter().collect();
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
 
     /// Adds a query result, `function_series`, after multiplying its values by `weight`. All profiles in `function_series` must have that
     /// same weight.
-    pub fn add(&mut self, function_series: FunctionSeries, weight: f64) {
+    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, weight: f64) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
         for totals in function_series.totals {
             let group = self.groups.entry(totals.group).or_default();
             for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
-                let cost = Cost::from_sum_and_weight(point.value, weight);
+                let cost = SampleCost::from_sum_and_weight(point.value, weight);
                 self.all[step] += cost;
                 *group.entry(step).or_default() += cost;
             }
@@ -57,7 +57,7 @@ impl CostsByTimeStep {
                 .entry(series.function)
                 .or_insert_with(|| vec![SelfAndTotalCost::default(); self.all.len()]);
             for (step, point) in series.points.iter().map(|point| (index(point.timestamp), point)) {
-                costs[step] += SelfAndTotalCost::from_point(point, weight);
+                costs[step] += SelfAndTotalCost::from_function_point(point, weight);
             }
         }
     }
@@ -71,7 +71,7 @@ impl CostsByTimeStep {
 
     /// Returns the cost over the whole time range of the samples whose group-by labels have the values in `group`. With `None`, all samples
     /// count.
-    pub fn total(&self, group: Option<&GroupByValues>) -> Cost {
+    pub fn total(&self, group: Option<&GroupByValues>) -> SampleCost {
         match group {
             None => self.all.iter().copied().sum(),
             Some(group) => self.groups.get(group).into_iter().flat_map(|costs| costs.values().copied()).sum(),
@@ -79,7 +79,7 @@ impl CostsByTimeStep {
     }
 
     /// Returns the cost in each time step of the samples whose group-by labels have the values in `group`. With `None`, all samples count.
-    pub fn by_step(&self, group: Option<&GroupByValues>) -> Vec<Cost> {
+    pub fn by_step(&self, group: Option<&GroupByValues>) -> Vec<SampleCost> {
         let Some(group) = group else { return self.all.clone() };
         let costs = self.groups.get(group);
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
@@ -89,7 +89,7 @@ impl CostsByTimeStep {
     /// it also fills in `row.total_sums`.
     ///
     /// The function's share in a time step is computed over the last `window_steps` steps. See
-    /// [`Readings::steps_per_push_interval`](crate::reading::Readings::steps_per_push_interval).
+    /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
     pub fn fill_function_series(
         &self,
         row: &mut FunctionRow,
@@ -119,16 +119,16 @@ impl CostsByTimeStep {
 
 /// Computes a moving sum: each step's value becomes the sum of the last `window_steps` steps, including itself. The steps at the start,
 /// which have too few predecessors, get the sum of the first `window_steps` steps.
-fn add_rounds(costs: impl Iterator<Item = Cost>, window_steps: usize) -> Vec<Cost> {
-    let costs: Vec<Cost> = costs.collect();
+fn add_rounds(costs: impl Iterator<Item = SampleCost>, window_steps: usize) -> Vec<SampleCost> {
+    let costs: Vec<SampleCost> = costs.collect();
     if window_steps <= 1 {
         return costs;
     }
     let mut before = vec![0.0];
     costs.iter().for_each(|cost| before.push(before[before.len() - 1] + cost.value));
-    let of_round = |(at, cost): (usize, &Cost)| {
+    let of_round = |(at, cost): (usize, &SampleCost)| {
         let end = (at + 1).max(window_steps).min(costs.len());
-        Cost { value: before[end] - before[end.saturating_sub(window_steps)], ..*cost }
+        SampleCost { value: before[end] - before[end.saturating_sub(window_steps)], ..*cost }
     };
     costs.iter().enumerate().map(of_round).collect()
 }
@@ -140,10 +140,10 @@ fn add_rounds(costs: impl Iterator<Item = Cost>, window_steps: usize) -> Vec<Cos
 /// 0, which stays 0.
 pub fn scale_series_by_share(
     series: &[Option<f64>],
-    subset_costs: impl Iterator<Item = Cost>,
-    total_costs: &[Cost],
+    subset_costs: impl Iterator<Item = SampleCost>,
+    total_costs: &[SampleCost],
 ) -> Vec<Option<f64>> {
-    let value = |((value, part), whole): ((&Option<f64>, Cost), &Cost)| match *value {
+    let value = |((value, part), whole): ((&Option<f64>, SampleCost), &SampleCost)| match *value {
         Some(value) if whole.value > 0.0 => Some(value * (part.value / whole.value)),
         value => value.filter(|value| *value == 0.0),
     };
@@ -152,18 +152,23 @@ pub fn scale_series_by_share(
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_series::{FunctionPoint, FunctionTotals, PartialFunctionSeries, TotalPoint};
+    use flamelake_model::function_series::{
+        AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, TimeSeriesOfFunction,
+    };
 
     use super::*;
 
     /// Builds one time bucket of a pod, in which the function `f` has the value `own` out of `total`.
-    fn part(pod: &str, end_ms: i64, own: i64, total: i64) -> FunctionSeries {
+    fn part(pod: &str, end_ms: i64, own: i64, total: i64) -> FunctionSeriesResult {
         let group = vec![Some(pod.to_owned())];
         let timestamp = TimestampMs(end_ms);
         let points = vec![FunctionPoint { timestamp, self_value: own, total }];
-        FunctionSeries {
-            functions: vec![PartialFunctionSeries { group: group.clone(), function: "f".to_owned(), points }],
-            totals: vec![FunctionTotals { group, points: vec![TotalPoint { timestamp, value: total }] }],
+        FunctionSeriesResult {
+            functions: vec![TimeSeriesOfFunction { group: group.clone(), function: "f".to_owned(), points }],
+            totals: vec![AllFunctionsTotalSeries {
+                group,
+                points: vec![AllFunctionsTotalPoint { timestamp, value: total }],
+            }],
         }
     }
 
@@ -171,8 +176,8 @@ mod tests {
     fn a_process_that_pushes_seldom_keeps_its_share_in_the_steps_between() {
         let range = flamelake_model::TimeRange::new(TimestampMs(100), TimestampMs(159)).unwrap();
         let mut costs = CostsByTimeStep::new(Some(TimeSteps::new(range, Some(10))));
-        (0..6).for_each(|at| costs.add(part("often", 109 + at * 10, 0, 10), 1.0));
-        [119, 149].into_iter().for_each(|end_ms| costs.add(part("seldom", end_ms, 30, 30), 1.0));
+        (0..6).for_each(|at| costs.add_weighted_series(part("often", 109 + at * 10, 0, 10), 1.0));
+        [119, 149].into_iter().for_each(|end_ms| costs.add_weighted_series(part("seldom", end_ms, 30, 30), 1.0));
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
         costs.fill_function_series(&mut row, &[Some(2.0); 6], true, 3);
         assert_eq!(row.self_series, [Some(1.0); 6]);
@@ -183,14 +188,14 @@ mod tests {
     fn a_function_gets_its_weighted_share_of_each_step() {
         let range = flamelake_model::TimeRange::new(TimestampMs(103), TimestampMs(135)).unwrap();
         let mut costs = CostsByTimeStep::new(Some(TimeSteps::new(range, Some(10))));
-        costs.add(part("a", 109, 60, 60), 1.0);
-        costs.add(part("b", 109, 0, 10), 6.0);
+        costs.add_weighted_series(part("a", 109, 60, 60), 1.0);
+        costs.add_weighted_series(part("b", 109, 0, 10), 6.0);
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
         costs.fill_function_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
         assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
         assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
         let pod = vec![Some("b".to_owned())];
-        assert_eq!((costs.total(None).sum, costs.total(Some(&pod))), (70, Cost { sum: 10, value: 60.0 }));
-        assert_eq!(costs.by_step(Some(&pod))[..2], [Cost { sum: 10, value: 60.0 }, Cost::default()]);
+        assert_eq!((costs.total(None).sum, costs.total(Some(&pod))), (70, SampleCost { sum: 10, value: 60.0 }));
+        assert_eq!(costs.by_step(Some(&pod))[..2], [SampleCost { sum: 10, value: 60.0 }, SampleCost::default()]);
     }
 }

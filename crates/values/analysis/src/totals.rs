@@ -5,11 +5,11 @@
 
 use flamelake_model::coverage::GroupByValues;
 
-use crate::amount::format_rate_or_amount;
-use crate::cost::Cost;
+use crate::amount::format_rate_or_amount_with_unit;
+use crate::cost::SampleCost;
 use crate::percent::format_percent;
-use crate::reading::{Measure, Note, Reading, Readings};
-use crate::report::GroupRow;
+use crate::reading::{AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
+use crate::report::LabelGroupRow;
 use crate::step_costs::{CostsByTimeStep, scale_series_by_share};
 
 /// Which samples of the selected profiles a response includes.
@@ -35,36 +35,36 @@ pub enum IncludedSamples {
 
 /// The rates, averages or sums of the selected profiles, restricted to the samples that pass the query's stack or span filter.
 #[derive(Debug)]
-pub struct FilteredReadings {
+pub struct FilteredProfileAggregates {
     /// The rates, averages or sums of the whole profiles, before samples are filtered.
-    pub readings: Readings,
+    pub readings: AggregatedProfileValues,
     /// The samples that the report includes.
     pub samples: IncludedSamples,
 }
 
-impl FilteredReadings {
+impl FilteredProfileAggregates {
     /// Returns the rate, average or sum of the included samples, over all groups.
-    pub fn total(&self) -> Reading {
+    pub fn total(&self) -> AggregatedProfileValue {
         self.restrict(None, self.readings.total())
     }
 
     /// Returns one row for each combination of values of the `group_by` labels, largest value first. If the query has a stack or span
     /// filter, combinations without matching samples are left out.
-    pub fn groups(&self, group_by: &[String]) -> Vec<(GroupByValues, GroupRow)> {
-        let restrict = |(group, reading): (GroupByValues, Reading)| {
+    pub fn groups(&self, group_by: &[String]) -> Vec<(GroupByValues, LabelGroupRow)> {
+        let restrict = |(group, reading): (GroupByValues, AggregatedProfileValue)| {
             let reading = self.restrict(Some(&group), reading);
             (matches!(self.samples, IncludedSamples::All) || reading.sum != 0).then_some((group, reading))
         };
-        let mut groups: Vec<(GroupByValues, Reading)> =
-            self.readings.groups().into_iter().filter_map(restrict).collect();
+        let mut groups: Vec<(GroupByValues, AggregatedProfileValue)> =
+            self.readings.values_by_label_group().into_iter().filter_map(restrict).collect();
         // A group whose profiles have no duration shows a sum instead of a rate. Sums cannot be compared with rates, so sort those groups
         // last.
-        let is_sum = |reading: &Reading| reading.measure == Measure::Sum;
+        let is_sum = |reading: &AggregatedProfileValue| reading.measure == AggregationMethod::Sum;
         groups.sort_by(|(_, one), (_, other)| is_sum(one).cmp(&is_sum(other)).then(other.value.total_cmp(&one.value)));
         let shares = shares(&self.total(), &groups.iter().map(|(_, reading)| reading).collect::<Vec<_>>());
-        let row = |((group, reading), share): ((GroupByValues, Reading), f64)| {
+        let row = |((group, reading), share): ((GroupByValues, AggregatedProfileValue), f64)| {
             let labels = group_by.iter().zip(&group).filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-            let row = GroupRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
+            let row = LabelGroupRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
             (group, row)
         };
         groups.into_iter().zip(shares).map(row).collect()
@@ -72,48 +72,54 @@ impl FilteredReadings {
 
     /// Returns the rate, average or sum in each time step of the chart. `group` selects the samples by the values of their group-by labels.
     /// With `None`, all groups count.
-    pub fn series(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
-        let series = group.map_or_else(|| self.readings.series(), |group| self.readings.group_series(group));
+    pub fn values_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
+        let series = group.map_or_else(
+            || self.readings.total_values_by_time_step(),
+            |group| self.readings.group_values_by_time_step(group),
+        );
         match &self.samples {
             IncludedSamples::All => series,
             IncludedSamples::Stacks { kept, all } => {
                 scale_series_by_share(&series, kept.by_step(group).into_iter(), &all.by_step(group))
             }
             IncludedSamples::Spans { .. } => {
-                self.sums(group).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect()
+                self.sample_sums_by_time_step(group).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect()
             }
         }
     }
 
     /// Returns the sum of the stored sample values in each time step of the chart. `group` selects the samples by the values of their
     /// group-by labels. With `None`, all groups count.
-    pub fn sums(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
-        let sums = group.map_or_else(|| self.readings.sums(), |group| self.readings.group_sums(group));
+    pub fn sample_sums_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
+        let sums = group.map_or_else(
+            || self.readings.total_sample_sums_by_time_step(),
+            |group| self.readings.group_sample_sums_by_time_step(group),
+        );
         let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {
             return sums;
         };
-        let restrict = |(sum, kept): (Option<i64>, Cost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
+        let restrict = |(sum, kept): (Option<i64>, SampleCost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
         sums.into_iter().zip(kept.by_step(group)).map(restrict).collect()
     }
 
     /// Returns the caveats about the rate or average, such as gaps in the profiles. A query for certain spans or traces returns plain sums,
     /// so it has no such caveats.
-    pub fn notes(&self) -> Vec<Note> {
+    pub fn notes(&self) -> Vec<QueryResultCaveat> {
         if matches!(self.samples, IncludedSamples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
     }
 
     /// Returns a note on how much of the cost the stack filter keeps, or `None` if it keeps everything.
-    pub fn stack_filter_note(&self) -> Option<Note> {
+    pub fn stack_filter_note(&self) -> Option<QueryResultCaveat> {
         let IncludedSamples::Stacks { kept, all } = &self.samples else { return None };
         let kept = kept.total(None);
         let all = all.total(None);
         let text = || {
             format!("The filter keeps {} of {}.", format_percent(kept.value / all.value), self.readings.total().text)
         };
-        (kept.sum < all.sum && all.value > 0.0).then(|| Note::new("stacks_left_out", text()))
+        (kept.sum < all.sum && all.value > 0.0).then(|| QueryResultCaveat::new("stacks_left_out", text()))
     }
 
-    fn restrict(&self, group: Option<&GroupByValues>, whole: Reading) -> Reading {
+    fn restrict(&self, group: Option<&GroupByValues>, whole: AggregatedProfileValue) -> AggregatedProfileValue {
         let part = match &self.samples {
             IncludedSamples::All => return whole,
             IncludedSamples::Stacks { kept, all } => {
@@ -122,17 +128,17 @@ impl FilteredReadings {
                 let share = if all.value > 0.0 { kept.value / all.value } else { 0.0 };
                 let [value, per_process, together] =
                     [whole.value, whole.per_process, whole.together].map(|of| of * share);
-                Reading { sum: kept.sum, value, per_process, together, ..whole }
+                AggregatedProfileValue { sum: kept.sum, value, per_process, together, ..whole }
             }
             IncludedSamples::Spans { kept, unit } => {
                 let sum = kept.total(group).sum;
                 let value_unit = unit.clone();
                 let value = sum as f64;
-                let measure = Measure::Sum;
-                Reading { sum, measure, value, value_unit, per_process: value, together: value, ..whole }
+                let measure = AggregationMethod::Sum;
+                AggregatedProfileValue { sum, measure, value, value_unit, per_process: value, together: value, ..whole }
             }
         };
-        Reading { text: format_rate_or_amount(part.value, &part.value_unit), ..part }
+        AggregatedProfileValue { text: format_rate_or_amount_with_unit(part.value, &part.value_unit), ..part }
     }
 }
 
@@ -140,14 +146,16 @@ impl FilteredReadings {
 ///
 /// A share is computed from the group's value over all its processes (`together`), because averages per process do not add up. Groups whose
 /// profiles have no duration have no rate. They split the share that the other groups leave, in proportion to their sums.
-fn shares(total: &Reading, groups: &[&Reading]) -> Vec<f64> {
+fn shares(total: &AggregatedProfileValue, groups: &[&AggregatedProfileValue]) -> Vec<f64> {
     let divide = |part: f64, whole: f64| if whole == 0.0 { 0.0 } else { part / whole };
-    let by_sum = |group: &Reading| total.measure == Measure::Sum || group.measure == Measure::Sum;
+    let by_sum = |group: &AggregatedProfileValue| {
+        total.measure == AggregationMethod::Sum || group.measure == AggregationMethod::Sum
+    };
     let sums: f64 = groups.iter().filter(|group| by_sum(group)).map(|group| group.sum as f64).sum();
     let timed: f64 = groups.iter().filter(|group| !by_sum(group)).map(|group| group.together).sum();
     let whole = if sums == 0.0 { timed } else { total.together.max(timed) };
     let rest = 1.0 - divide(timed, whole);
-    let share = |group: &&Reading| match by_sum(group) {
+    let share = |group: &&AggregatedProfileValue| match by_sum(group) {
         true => rest * divide(group.sum as f64, sums),
         false => divide(group.together, whole),
     };
@@ -158,19 +166,25 @@ fn shares(total: &Reading, groups: &[&Reading]) -> Vec<f64> {
 mod tests {
     use super::*;
 
-    fn reading(measure: Measure, sum: i64, together: f64) -> Reading {
-        Reading { measure, sum, together, ..Reading::default() }
+    fn reading(measure: AggregationMethod, sum: i64, together: f64) -> AggregatedProfileValue {
+        AggregatedProfileValue { measure, sum, together, ..AggregatedProfileValue::default() }
     }
 
     #[test]
     fn a_group_without_durations_does_not_turn_the_shares_of_rates_into_shares_of_sums() {
-        let steady = reading(Measure::Rate, 60, 1.0);
-        let scraped = reading(Measure::Rate, 20, 2.0);
-        let small = reading(Measure::Sum, 15, 15.0);
-        let large = reading(Measure::Sum, 45, 45.0);
+        let steady = reading(AggregationMethod::Rate, 60, 1.0);
+        let scraped = reading(AggregationMethod::Rate, 20, 2.0);
+        let small = reading(AggregationMethod::Sum, 15, 15.0);
+        let large = reading(AggregationMethod::Sum, 45, 45.0);
         let groups = [&steady, &scraped, &small, &large];
-        assert_eq!(shares(&reading(Measure::Rate, 140, 4.0), &groups), [0.25, 0.5, 0.0625, 0.1875]);
-        assert_eq!(shares(&reading(Measure::Sum, 80, 80.0), &[&scraped, &small, &large]), [0.25, 0.1875, 0.5625]);
-        assert_eq!(shares(&reading(Measure::Sum, 0, 0.0), &[&reading(Measure::Sum, 0, 0.0)]), [0.0]);
+        assert_eq!(shares(&reading(AggregationMethod::Rate, 140, 4.0), &groups), [0.25, 0.5, 0.0625, 0.1875]);
+        assert_eq!(
+            shares(&reading(AggregationMethod::Sum, 80, 80.0), &[&scraped, &small, &large]),
+            [0.25, 0.1875, 0.5625]
+        );
+        assert_eq!(
+            shares(&reading(AggregationMethod::Sum, 0, 0.0), &[&reading(AggregationMethod::Sum, 0, 0.0)]),
+            [0.0]
+        );
     }
 }

@@ -9,11 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
-use crate::amount::format_rate_or_amount;
+use crate::amount::format_rate_or_amount_with_unit;
 use flamelake_model::package::{CodeOrigin, origin_of};
 
 /// Waste below this number of cores is not worth an engineer's time.
-pub const WASTED_CORES_MIN: f64 = 0.1;
+pub const REPORTABLE_WASTED_CORES_MIN: f64 = 0.1;
 /// A report of wasted CPU time names at most `CALLERS_MAX` callers. Each must cause at least the fraction `CALLER_SHARE_MIN` of the waste.
 const CALLERS_MAX: usize = 3;
 const CALLER_SHARE_MIN: f64 = 0.05;
@@ -21,7 +21,7 @@ const CALLER_SHARE_MIN: f64 = 0.05;
 /// One well-known way in which a service wastes CPU time, such as compiling regular expressions repeatedly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Waste")]
-pub struct Waste {
+pub struct CpuWaste {
     /// The name of the rule, which never changes: `regexp-compile`.
     pub rule: String,
     /// What the service does, as a phrase that follows the service's name: `compiles regular expressions`.
@@ -36,13 +36,13 @@ pub struct Waste {
     pub share: f64,
     /// The functions of the service's own code (not libraries) that are closest to the wasteful calls, costliest first. Empty if the
     /// profiles show none.
-    pub callers: Vec<Caller>,
+    pub callers: Vec<CpuWastingCaller>,
 }
 
 /// A function in the service's own code, as opposed to libraries, that causes wasted CPU time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Caller")]
-pub struct Caller {
+pub struct CpuWastingCaller {
     /// The name of the function.
     pub function: String,
     /// The function's share of the waste, from 0 to 1.
@@ -53,15 +53,15 @@ pub struct Caller {
 ///
 /// `cpu_tree` holds the CPU time of all processes of a service, which together use `cores`. `allocation_tree` holds their
 /// allocated bytes, and is used to find the code that causes garbage collection.
-pub fn find_cpu_waste(cpu_tree: &Tree, cores: f64, allocation_tree: Option<&Tree>) -> Vec<Waste> {
-    if cores < WASTED_CORES_MIN {
+pub fn find_cpu_waste(cpu_tree: &Tree, cores: f64, allocation_tree: Option<&Tree>) -> Vec<CpuWaste> {
+    if cores < REPORTABLE_WASTED_CORES_MIN {
         return Vec::new();
     }
     let calls = Calls::new(cpu_tree);
     let apply = |rule: &Rule| {
         let own = calls.cost_below(rule.functions, rule.blame == Blame::Creators);
         let share = own.total / calls.total;
-        if !(share > rule.share_min && share * cores > WASTED_CORES_MIN) {
+        if !(share > rule.share_min && share * cores > REPORTABLE_WASTED_CORES_MIN) {
             return None;
         }
         let callers = match rule.blame {
@@ -69,7 +69,7 @@ pub fn find_cpu_waste(cpu_tree: &Tree, cores: f64, allocation_tree: Option<&Tree
             Blame::Callers | Blame::CallersOr(_) | Blame::Creators => own.rank_callers(),
             Blame::Allocations => allocation_tree.map(|tree| Calls::new(tree).rank_allocators()).unwrap_or_default(),
         };
-        Some(Waste {
+        Some(CpuWaste {
             rule: rule.name.to_owned(),
             title: rule.title.to_owned(),
             remedy: rule.remedy.to_owned(),
@@ -83,13 +83,13 @@ pub fn find_cpu_waste(cpu_tree: &Tree, cores: f64, allocation_tree: Option<&Tree
             callers,
         })
     };
-    let mut found: Vec<Waste> = RULES.iter().filter_map(apply).collect();
+    let mut found: Vec<CpuWaste> = RULES.iter().filter_map(apply).collect();
     found.sort_by(|one, other| other.cores.total_cmp(&one.cores));
     found
 }
 
 /// Finds well-known kinds of wasted CPU time in a single profile file, and returns advice for each. A file does not show how many cores the
-/// program uses in production. So [`WASTED_CORES_MIN`] does not apply, and only each rule's minimum share of CPU time counts.
+/// program uses in production. So [`REPORTABLE_WASTED_CORES_MIN`] does not apply, and only each rule's minimum share of CPU time counts.
 pub fn list_cpu_waste_advice(cpu_tree: &Tree) -> Vec<String> {
     find_cpu_waste(cpu_tree, f64::MAX, None)
         .iter()
@@ -97,7 +97,7 @@ pub fn list_cpu_waste_advice(cpu_tree: &Tree) -> Vec<String> {
         .collect()
 }
 
-impl Waste {
+impl CpuWaste {
     /// The function to look at first: the costliest caller, or else the function that the rule matched.
     pub fn function_to_investigate(&self) -> &str {
         self.callers.first().map_or(&self.function, |caller| &caller.function)
@@ -106,14 +106,14 @@ impl Waste {
     /// Describes the waste as a phrase that follows the service's name, such as "compiles regular expressions with 12 % of its CPU time …".
     /// The phrase contains [`function_to_investigate`](Self::function_to_investigate).
     pub fn summary(&self) -> String {
-        self.describe(&format!(" ({})", format_rate_or_amount(self.cores, "cores")))
+        self.describe(&format!(" ({})", format_rate_or_amount_with_unit(self.cores, "cores")))
     }
 
     fn describe(&self, cores: &str) -> String {
         let is_garbage = RULES.iter().any(|rule| rule.name == self.rule && rule.blame == Blame::Allocations);
         let place = match self.callers.first() {
-            Some(Caller { function, .. }) if is_garbage => format!("and {function} allocates most"),
-            Some(Caller { function, share }) if *share < 0.95 => format!("most of all in {function}"),
+            Some(CpuWastingCaller { function, .. }) if is_garbage => format!("and {function} allocates most"),
+            Some(CpuWastingCaller { function, share }) if *share < 0.95 => format!("most of all in {function}"),
             _ => format!("in {}", self.function_to_investigate()),
         };
         format!("{} with {:.0} % of its CPU time{cores}, {place}", self.title, self.share * 100.0)
@@ -204,7 +204,7 @@ impl<'a> Calls<'a> {
         shares
     }
 
-    fn rank_allocators(&self) -> Vec<Caller> {
+    fn rank_allocators(&self) -> Vec<CpuWastingCaller> {
         let mut costs = BTreeMap::new();
         for (owner, value) in self.nodes.iter().filter_map(|node| Some((node.owner?.1, node.value))) {
             *costs.entry(self.names[owner]).or_default() += value;
@@ -214,16 +214,20 @@ impl<'a> Calls<'a> {
 }
 
 impl Shares<'_> {
-    fn rank_callers(&self) -> Vec<Caller> {
+    fn rank_callers(&self) -> Vec<CpuWastingCaller> {
         rank(&self.callers, self.total)
     }
 }
 
-fn rank(costs: &BTreeMap<&str, f64>, total: f64) -> Vec<Caller> {
+fn rank(costs: &BTreeMap<&str, f64>, total: f64) -> Vec<CpuWastingCaller> {
     let mut ranked: Vec<(&str, f64)> = costs.iter().map(|(name, cost)| (*name, cost / total)).collect();
     ranked.retain(|(_, share)| *share >= CALLER_SHARE_MIN);
     ranked.sort_by(|one, other| other.1.total_cmp(&one.1));
-    ranked.into_iter().take(CALLERS_MAX).map(|(name, share)| Caller { function: name.to_owned(), share }).collect()
+    ranked
+        .into_iter()
+        .take(CALLERS_MAX)
+        .map(|(name, share)| CpuWastingCaller { function: name.to_owned(), share })
+        .collect()
 }
 
 #[cfg(test)]

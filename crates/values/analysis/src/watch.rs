@@ -20,12 +20,16 @@ pub use self::fleet::{
     DeployedVersion, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, StackReader, TimeSpan,
     USAGE_INTERVAL_MS, environment_name_from_labels,
 };
-pub use self::leak::{DetectableLeaks, LEAK_WINDOW_MS, Leak, LeakCheckPlan, LeakSite, LeakVerdict, find_leak_sites};
-pub use self::outlier::{Outlier, find_outliers};
+pub use self::leak::{
+    DetectableLeaks, LEAK_WINDOW_MS, LeakCheckPlan, LeakSite, LeakVerdict, MemoryOrGoroutineLeak, find_leak_sites,
+};
+pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 pub use self::requests::RequestRateSeries;
-pub use self::search::{REGRESSION_HISTORY_MS, RELEASE_PASS_AGE_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
-pub use crate::judge::growth::{CostGrowth, FleetUsage, NoVerdictReason};
+pub use self::search::{
+    REGRESSION_HISTORY_MS, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, RegressionSearch, Rollout, RolloutOutcome,
+};
+pub use crate::judge::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason};
 pub use crate::judge::subject::MeasuredResource;
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::tree::{Tree, TreeView};
 
 pub use self::calls::CallListLimits;
-use crate::report::{Flamebearer, ScaledTree};
+use crate::report::{Flamebearer, ScaledFlameGraph};
 
 /// When profiles have different weights, the values of a flame graph are scaled to integers with this total. JavaScript adds integers of
 /// this size exactly.
@@ -37,7 +37,7 @@ pub struct WeightedTree {
 
 impl WeightedTree {
     /// Adds the tree of some profiles, which all have the weight `factor`.
-    pub fn add(&mut self, tree: Tree, factor: f64) {
+    pub fn add_tree_with_weight(&mut self, tree: Tree, factor: f64) {
         if tree.is_empty() {
             return;
         }
@@ -95,15 +95,15 @@ impl WeightedTree {
 }
 
 /// Lays out the result of [`WeightedTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
-pub fn tree_to_flame_graph(tree: &Tree, value_per_integer: f64, max_nodes: Option<usize>) -> ScaledTree {
+pub fn tree_to_flame_graph(tree: &Tree, value_per_integer: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
     tree_view_to_flame_graph(&tree.view(max_nodes), value_per_integer)
 }
 
 /// Lays out an already truncated call tree as a flame graph. `scale` is the factor that converts the tree's integers to a rate or an
 /// average.
-pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledTree {
+pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledFlameGraph {
     let FlameGraph { names, levels, total, max_self } = FlameGraph::new(view);
-    ScaledTree { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
+    ScaledFlameGraph { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
 }
 
 /// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
@@ -122,7 +122,7 @@ pub fn to_integer_weights(fractional_weights: &[f64], sample_sum_max: i64) -> Op
 
 /// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges
 /// instead of the bar's width. Rounding then cannot push a bar outside its parent.
-pub fn scale_down_for_javascript(ScaledTree { mut flamebearer, scale }: ScaledTree) -> ScaledTree {
+pub fn scale_down_for_javascript(ScaledFlameGraph { mut flamebearer, scale }: ScaledFlameGraph) -> ScaledFlameGraph {
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
     flamebearer.num_ticks /= divisor;
     flamebearer.max_self = 0;
@@ -136,7 +136,7 @@ pub fn scale_down_for_javascript(ScaledTree { mut flamebearer, scale }: ScaledTr
             flamebearer.max_self = flamebearer.max_self.max(*own);
         }
     }
-    ScaledTree { flamebearer, scale: scale * divisor as f64 }
+    ScaledFlameGraph { flamebearer, scale: scale * divisor as f64 }
 }
 
 #[cfg(test)]

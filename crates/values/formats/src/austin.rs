@@ -9,7 +9,7 @@ use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::{lines, truncate_for_error};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 const NS_PER_US: i64 = 1000;
 
@@ -37,7 +37,11 @@ fn meta<'a>(line: &'a str, key: &str) -> Option<&'a str> {
 }
 
 /// Decodes Austin's output into one series per measured quantity, such as time or memory.
-pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    text: &str,
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedRequestBody, FormatError> {
     let header_value = |key| lines(text).find_map(|(_, line)| meta(line, key));
     let mode = match header_value("mode").unwrap_or("wall") {
         "wall" => Mode::Wall,
@@ -92,7 +96,7 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
         let tables = stacks.into_tables(&head, per_value)?;
         series.extend(tables.map(|tables| source.series_from_tables(service, kind.name, &[], tables)));
     }
-    Ok(DecodedBody { series, skipped: skipped.messages(), ..DecodedBody::default() })
+    Ok(DecodedRequestBody { series, skipped: skipped.messages(), ..DecodedRequestBody::default() })
 }
 
 /// Adds a stack. Its first two entries are the process and the thread, and the others have the form `file:function:line`.

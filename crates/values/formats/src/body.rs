@@ -5,29 +5,30 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use flamelake_model::ProfileId;
 use flamelake_pprof::ProfileTables;
-use flamelake_pprof::inflate::Inflater;
+use flamelake_pprof::inflate::GzipDecompressor;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::detect::{DetectError, detect_compressed_capture, structured};
+use crate::detect::{FormatDetectionError, detect_unsupported_compressed_profile, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
 use crate::text_type::SuffixProfileType;
 use crate::unpack::{decompress, is_zstd_or_lz4};
 use crate::window::move_into_window;
 use crate::{
-    DecodeLimits, DecodedBody, Format, FormatError, IngestQueryParams, austin, callgrind, cpuprofile, datadog, firefox,
-    flamebearer, folded, go_text, jemalloc, jfr, multipart, perf_script, pprof, pstats, speedscope, stackprof, tree,
+    DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams, ProfileFileFormat, austin, callgrind, cpuprofile,
+    datadog, firefox, flamebearer, folded, go_text, jemalloc, jfr, multipart, perf_script, pprof, pstats, speedscope,
+    stackprof, tree,
 };
 
 const FORM: &str = "multipart/form-data";
 
 /// Returns the format that a request declares in the parameter `format` or, for older clients, in
 /// the content type. `None` if the request declares no known format.
-pub fn declared_format(format: &str, content_type: &str) -> Option<Format> {
-    match (Format::from_name(format), content_type) {
+pub fn format_declared_by_request(format: &str, content_type: &str) -> Option<ProfileFileFormat> {
+    match (ProfileFileFormat::from_name(format), content_type) {
         (Some(format), _) => Some(format),
-        (None, "binary/octet-stream+trie") => Some(Format::Trie),
-        (None, "binary/octet-stream+tree") => Some(Format::Tree),
+        (None, "binary/octet-stream+trie") => Some(ProfileFileFormat::Trie),
+        (None, "binary/octet-stream+tree") => Some(ProfileFileFormat::Tree),
         (None, _) => None,
     }
 }
@@ -45,13 +46,13 @@ struct Attachments<'a> {
 ///
 /// # Errors
 /// See [`FormatError`].
-pub fn decode(
+pub fn decode_profile_body(
     body: &Bytes,
     content_type: &str,
-    declared_format: Option<Format>,
+    declared_format: Option<ProfileFileFormat>,
     params: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     let mut decoded = if content_type.contains(FORM) {
         decode_form(body, content_type, declared_format, params, limits)?
     } else {
@@ -75,10 +76,10 @@ const ATTACHMENT_NAMES: [&str; 3] = ["sample_type_config", "labels", "prev_profi
 fn decode_form(
     body: &Bytes,
     content_type: &str,
-    stated: Option<Format>,
+    stated: Option<ProfileFileFormat>,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     let parts = multipart::parts(content_type, body).map_err(FormatError::Malformed)?;
     if datadog::is_recognised(&parts) {
         return datadog::series(&parts, source, limits, |format, body, source| {
@@ -93,11 +94,11 @@ fn decode_form(
     }
     if let Some(recording) = file("jfr") {
         let labels = file("labels").filter(|labels| !labels.is_empty());
-        let mut inflater = Inflater::default();
+        let mut inflater = GzipDecompressor::default();
         let labels = labels.map(|labels| inflater.decompress(labels, limits.bytes_max)).transpose()?;
         return decode_file(
             recording,
-            Some(Format::Jfr),
+            Some(ProfileFileFormat::Jfr),
             Attachments { labels, ..Attachments::default() },
             source,
             limits,
@@ -107,16 +108,16 @@ fn decode_form(
     let attachments = Attachments { sample_types: types.as_ref(), ..Attachments::default() };
     if let Some(profile) = file("profile") {
         return match stated {
-            Some(Format::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
-            _ => decode_file(profile, Some(stated.unwrap_or(Format::Pprof)), attachments, source, limits),
+            Some(ProfileFileFormat::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
+            _ => decode_file(profile, Some(stated.unwrap_or(ProfileFileFormat::Pprof)), attachments, source, limits),
         };
     }
     match only_profile(&parts) {
         Some(profile) => decode_file(profile, stated, attachments, source, limits),
-        None if stated == Some(Format::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
-        None => Ok(DecodedBody {
+        None if stated == Some(ProfileFileFormat::Jfr) => Err(FormatError::malformed(NO_RECORDING)),
+        None => Ok(DecodedRequestBody {
             skipped: vec!["the form has no file named profile or jfr".to_owned()],
-            ..DecodedBody::default()
+            ..DecodedRequestBody::default()
         }),
     }
 }
@@ -125,7 +126,9 @@ fn decode_form(
 fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
     // Almost any text is valid in the format `lines` (one stack per line). So in a form part with an unknown name, accept text only if it
     // is detected as some other format.
-    let is_stacks = |text: &[u8]| !is_text(text) || Format::detect(text).is_ok_and(|format| format != Format::Lines);
+    let is_stacks = |text: &[u8]| {
+        !is_text(text) || ProfileFileFormat::detect(text).is_ok_and(|format| format != ProfileFileFormat::Lines)
+    };
     let is_profile = |part: &&multipart::Part| match part.name.as_str() {
         "profile" | "jfr" => !part.content.is_empty(),
         name => {
@@ -139,17 +142,17 @@ fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
 
 fn decode_file(
     body: &Bytes,
-    stated: Option<Format>,
+    stated: Option<ProfileFileFormat>,
     attachments: Attachments<'_>,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
-    if stated == Some(Format::Pprof) && !is_zstd_or_lz4(body) {
+    if stated == Some(ProfileFileFormat::Pprof) && !is_zstd_or_lz4(body) {
         // Pass the body on without decompressing it. The pprof decoder handles gzip itself, and applies the size limit for a single
         // profile.
-        return read(Format::Pprof, body).or_else(|refused| match decompress(body, limits.body_bytes_max) {
-            Ok(plain) => fall_back(Format::Pprof, &plain, refused, read),
+        return read(ProfileFileFormat::Pprof, body).or_else(|refused| match decompress(body, limits.body_bytes_max) {
+            Ok(plain) => fall_back(ProfileFileFormat::Pprof, &plain, refused, read),
             Err(_) => Err(refused),
         });
     }
@@ -157,16 +160,19 @@ fn decode_file(
     // files are often truncated or too large to decompress. If the first bytes identify one, report
     // how to convert it instead of the decompression error.
     let plain = decompress(body, limits.body_bytes_max).map_err(|refused| {
-        detect_compressed_capture(body).map_or(refused, |capture| FormatError::malformed(capture.to_string()))
+        detect_unsupported_compressed_profile(body)
+            .map_or(refused, |capture| FormatError::malformed(capture.to_string()))
     })?;
     match stated {
-        Some(format @ (Format::Folded | Format::Lines)) => read(text_format(format, &plain)?, &plain),
+        Some(format @ (ProfileFileFormat::Folded | ProfileFileFormat::Lines)) => {
+            read(text_format(format, &plain)?, &plain)
+        }
         Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
-        None => match Format::detect(&plain) {
+        None => match ProfileFileFormat::detect(&plain) {
             Ok(format) => read(format, &plain),
-            Err(DetectError::Empty) => stacks_to_series(Stacks::new(limits, 0), 1, source),
+            Err(FormatDetectionError::Empty) => stacks_to_series(Stacks::new(limits, 0), 1, source),
             // Text without a stated format defaults to folded stacks, whose decoder reports the offending line.
-            Err(DetectError::Unknown) if is_text(&plain) => read(Format::Folded, &plain),
+            Err(FormatDetectionError::Unknown) if is_text(&plain) => read(ProfileFileFormat::Folded, &plain),
             Err(unrecognised) => Err(FormatError::malformed(unrecognised.to_string())),
         },
     }
@@ -175,28 +181,28 @@ fn decode_file(
 /// Retries a body that failed to decode in the format that the request stated. If another format is detected with certainty, the body is
 /// decoded in that format. Otherwise an error is returned.
 fn fall_back(
-    stated: Format,
+    stated: ProfileFileFormat,
     plain: &Bytes,
     refused: FormatError,
-    read: impl Fn(Format, &Bytes) -> Result<DecodedBody, FormatError>,
-) -> Result<DecodedBody, FormatError> {
+    read: impl Fn(ProfileFileFormat, &Bytes) -> Result<DecodedRequestBody, FormatError>,
+) -> Result<DecodedRequestBody, FormatError> {
     if !matches!(refused, FormatError::Malformed(_)) {
         return Err(refused);
     }
-    match Format::detect(plain) {
+    match ProfileFileFormat::detect(plain) {
         Ok(found) if found != stated && found.is_certain() => read(found, plain),
-        Err(foreign @ DetectError::Foreign { .. }) => Err(FormatError::malformed(foreign.to_string())),
+        Err(foreign @ FormatDetectionError::Foreign { .. }) => Err(FormatError::malformed(foreign.to_string())),
         _ => Err(refused),
     }
 }
 
 /// Returns the real format of a body that was declared as folded stacks or lines. The check must
 /// run before decoding, because any text parses as stacks.
-fn text_format(stated: Format, plain: &[u8]) -> Result<Format, FormatError> {
+fn text_format(stated: ProfileFileFormat, plain: &[u8]) -> Result<ProfileFileFormat, FormatError> {
     if plain.is_empty() {
         return Ok(stated);
     }
-    let found = if is_text(plain) { structured(&text(plain)) } else { Some(Format::detect(plain)) };
+    let found = if is_text(plain) { structured(&text(plain)) } else { Some(ProfileFileFormat::detect(plain)) };
     match found {
         Some(Ok(found)) if found.is_certain() => Ok(found),
         Some(Err(unrecognised)) => Err(FormatError::malformed(unrecognised.to_string())),
@@ -205,42 +211,42 @@ fn text_format(stated: Format, plain: &[u8]) -> Result<Format, FormatError> {
 }
 
 fn read(
-    format: Format,
+    format: ProfileFileFormat,
     body: &Bytes,
     attachments: Attachments<'_>,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     let text = || -> Cow<'_, str> { text(body) };
     match format {
-        Format::Pprof => {
+        ProfileFileFormat::Pprof => {
             Ok(pprof::series(body, attachments.sample_types, source, limits)?.into_iter().collect::<Vec<_>>().into())
         }
-        Format::Jfr => {
+        ProfileFileFormat::Jfr => {
             jfr::series(body, attachments.labels, source, limits).map(|decoded| with_recording_id(decoded, body))
         }
-        Format::Speedscope => speedscope::series(body, source, limits).map(DecodedBody::from),
-        Format::CpuProfile => cpuprofile::series(body, source, limits).map(DecodedBody::from),
-        Format::Stackprof => stackprof::series(body, source, limits).map(DecodedBody::from),
-        Format::Flamebearer => flamebearer::series(&text(), source, limits).map(DecodedBody::from),
-        Format::PerfScript => perf_script::series(&text(), source, limits),
-        Format::ChromeTrace => cpuprofile::trace::series(body, source, limits),
-        Format::Firefox => firefox::series(body, source, limits),
-        Format::Callgrind => callgrind::series(&text(), source, limits),
-        Format::Pstats => pstats::series(body, source, limits).map(DecodedBody::from),
-        Format::GoText => go_text::series(&text(), source, limits),
-        Format::Jemalloc => jemalloc::series(&text(), source, limits),
-        Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source),
-        Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source),
-        Format::Lines => stacks_to_series(folded::parse_lines(&text(), limits)?, 1, source),
-        Format::Folded => {
+        ProfileFileFormat::Speedscope => speedscope::series(body, source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::CpuProfile => cpuprofile::series(body, source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::Stackprof => stackprof::series(body, source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::Flamebearer => flamebearer::series(&text(), source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::PerfScript => perf_script::series(&text(), source, limits),
+        ProfileFileFormat::ChromeTrace => cpuprofile::trace::series(body, source, limits),
+        ProfileFileFormat::Firefox => firefox::series(body, source, limits),
+        ProfileFileFormat::Callgrind => callgrind::series(&text(), source, limits),
+        ProfileFileFormat::Pstats => pstats::series(body, source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::GoText => go_text::series(&text(), source, limits),
+        ProfileFileFormat::Jemalloc => jemalloc::series(&text(), source, limits),
+        ProfileFileFormat::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source),
+        ProfileFileFormat::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source),
+        ProfileFileFormat::Lines => stacks_to_series(folded::parse_lines(&text(), limits)?, 1, source),
+        ProfileFileFormat::Folded => {
             let text = text();
             if austin::is_recognised(&text) {
                 return austin::series(&text, source, limits);
             }
             let folded::FoldedStacks { stacks, per_count, skipped } = folded::parse_folded(&text, limits)?;
             let mut decoded =
-                DecodedBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
+                DecodedRequestBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
             // A profile without samples normally means that the process was idle. Here it may be empty only because invalid lines were
             // skipped, so do not record the process as idle.
             if !decoded.skipped.is_empty() {
@@ -248,15 +254,15 @@ fn read(
             }
             Ok(decoded)
         }
-        Format::Otlp | Format::OtlpJson => {
-            Err(FormatError::Otlp { plain: body.clone(), is_json: format == Format::OtlpJson })
+        ProfileFileFormat::Otlp | ProfileFileFormat::OtlpJson => {
+            Err(FormatError::Otlp { plain: body.clone(), is_json: format == ProfileFileFormat::OtlpJson })
         }
     }
 }
 
 /// Sets the profile id, by which retried pushes are recognised, to a hash of the whole JFR recording. A hash of the samples would not do,
 /// because two idle processes can have equal samples. Their recordings always differ.
-fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody {
+fn with_recording_id(mut decoded: DecodedRequestBody, recording: &[u8]) -> DecodedRequestBody {
     let id = ProfileId(xxh3_128(recording).to_be_bytes()).to_string();
     decoded.series.iter_mut().flat_map(|series| &mut series.profiles).for_each(|profile| profile.id.clone_from(&id));
     decoded
@@ -264,12 +270,16 @@ fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody 
 
 /// Converts stacks from a format without metadata, such as folded stacks, to a series. The profile type comes from the suffix of the
 /// application name, as in `app.cpu`. The sample rate comes from the request's query parameters.
-fn stacks_to_series(stacks: Stacks, per_count: i64, source: &IngestQueryParams) -> Result<DecodedBody, FormatError> {
+fn stacks_to_series(
+    stacks: Stacks,
+    per_count: i64,
+    source: &IngestQueryParams,
+) -> Result<DecodedRequestBody, FormatError> {
     let (service, kind) = SuffixProfileType::split_suffix_or_cpu(&source.app.app);
     let (head, factor) = kind.head(source, source.period_ns());
     let series = |tables| vec![source.series_from_tables(service, kind.name, &[], tables)];
     Ok(match stacks.into_tables_with_divisor(&head, factor, per_count)? {
         Some(tables) => series(tables).into(),
-        None => DecodedBody { idle: series(ProfileTables::empty(&head)?), ..DecodedBody::default() },
+        None => DecodedRequestBody { idle: series(ProfileTables::empty(&head)?), ..DecodedRequestBody::default() },
     })
 }

@@ -13,7 +13,7 @@ use crate::call_graph::{Call, CallGraph, ESTIMATED_LABEL};
 use crate::series::SeriesList;
 use crate::text::lines;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 /// Number of lines at the start of a file that are searched for the `events:` header.
 const HEADER_LINES_MAX: usize = 200;
@@ -30,7 +30,11 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 }
 
 /// Decodes a callgrind file into one series per event, which is callgrind's term for a measured quantity.
-pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    text: &str,
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedRequestBody, FormatError> {
     let (costs, mut skipped) = parser::parse(text, limits)?;
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let entries = find_entries(&costs);
@@ -47,7 +51,7 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
             series.push(source.series_from_tables(service, measure.name, &[ESTIMATED_LABEL], tables))?;
         }
     }
-    Ok(DecodedBody { skipped: skipped.messages(), ..series.into() })
+    Ok(DecodedRequestBody { skipped: skipped.messages(), ..series.into() })
 }
 
 /// Returns two costs for each function: the part of its inclusive cost that no recorded call

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::multipart::Part;
 use crate::series::SeriesList;
 use crate::unpack::decompress;
-use crate::{DecodeLimits, DecodedBody, Format, FormatError, IngestQueryParams, pprof};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams, ProfileFileFormat, pprof};
 
 /// Datadog's tag names, each with the label name that it is stored under.
 const RENAMED: [(&str, &str); 4] = [
@@ -55,8 +55,8 @@ pub(crate) fn series(
     parts: &[Part],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-    read: impl Fn(Format, &Bytes, &IngestQueryParams) -> Result<DecodedBody, FormatError>,
-) -> Result<DecodedBody, FormatError> {
+    read: impl Fn(ProfileFileFormat, &Bytes, &IngestQueryParams) -> Result<DecodedRequestBody, FormatError>,
+) -> Result<DecodedRequestBody, FormatError> {
     let event = Event::parse(parts)?;
     let source = add_tags(&event, parts, source.clone())?;
     let mut room = limits.body_bytes_max;
@@ -67,13 +67,13 @@ pub(crate) fn series(
     for Part { name, content, .. } in parts.iter().filter(|part| part.is_file && !is_other(&part.name)) {
         let mut plain = decompress(content, room.max(1))?;
         room = room.saturating_sub(plain.len());
-        let format = match Format::detect(&plain) {
-            Ok(format @ (Format::Jfr | Format::Pprof)) => format,
-            _ if name.contains(".pprof") => Format::Pprof,
+        let format = match ProfileFileFormat::detect(&plain) {
+            Ok(format @ (ProfileFileFormat::Jfr | ProfileFileFormat::Pprof)) => format,
+            _ if name.contains(".pprof") => ProfileFileFormat::Pprof,
             _ => continue,
         };
         let is_delta = name.contains("delta-");
-        if format == Format::Pprof && !plain.is_empty() {
+        if format == ProfileFileFormat::Pprof && !plain.is_empty() {
             // A profile's timestamp should be the start of the profiled time. Datadog's Node.js profiles and Go delta profiles carry the
             // end instead, so detect that and correct it.
             let is_late = |time_ns: i64, duration_ns: i64| {
@@ -100,14 +100,14 @@ pub(crate) fn series(
                 && one.label("runtime") == "go"
                 && matches!(one.label(label_name::NAME), "memory" | "mutex" | "block")
             {
-                one.labels.push((label_name::DELTA.to_owned(), "true".to_owned()));
+                one.labels.push((label_name::DELTA_COMPUTATION_ENABLED.to_owned(), "true".to_owned()));
             }
             series.push(one)?;
         }
         idle.extend(decoded.idle);
         skipped.extend(decoded.skipped);
     }
-    Ok(DecodedBody { idle, skipped, ..series.into() })
+    Ok(DecodedRequestBody { idle, skipped, ..series.into() })
 }
 
 fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Result<IngestQueryParams, FormatError> {
@@ -122,7 +122,7 @@ fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Res
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {
         if !name.is_empty()
-            && !LabelMeaning::Noise.is_meaning_of(name)
+            && !LabelMeaning::Noise.applies_to_label_name(name)
             && !DROPPED.iter().any(|start| name.starts_with(start))
         {
             let name = RENAMED.iter().find(|(tag, _)| *tag == name).map_or(name, |(_, label)| label);

@@ -8,11 +8,11 @@ mod protobuf;
 pub use self::captures::INSTRUMENTS_TRACE_ERROR;
 use crate::text::{is_text, lines, text};
 use crate::unpack::first_bytes;
-use crate::{Format, austin, callgrind, folded, go_text, jemalloc, perf_script, pstats, tree};
+use crate::{ProfileFileFormat, austin, callgrind, folded, go_text, jemalloc, perf_script, pstats, tree};
 
 /// Why a file is not in a supported format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum DetectError {
+pub enum FormatDetectionError {
     /// The file has no content.
     #[error("the file is empty")]
     Empty,
@@ -44,14 +44,14 @@ const JFR_MAGIC: &[u8] = b"FLR\0";
 /// Number of lines that are inspected to classify a text.
 const INSPECTED_LINES: usize = 1000;
 
-impl Format {
+impl ProfileFileFormat {
     /// Detects the format of a decompressed body. A JFR recording is also recognised inside Zstandard or LZ4.
     ///
     /// # Errors
     /// If the format is not supported. The error describes the file, if it is recognised.
-    pub fn detect(body: &[u8]) -> Result<Self, DetectError> {
+    pub fn detect(body: &[u8]) -> Result<Self, FormatDetectionError> {
         if body.is_empty() {
-            return Err(DetectError::Empty);
+            return Err(FormatDetectionError::Empty);
         }
         // JFR recordings are often compressed while they are written, so also check the first
         // decompressed bytes.
@@ -61,42 +61,43 @@ impl Format {
         if pstats::is_recognised(body) {
             return Ok(Self::Pstats);
         }
-        if let Some(foreign) =
-            captures::binary(body).or_else(|| detect_compressed_capture(body)).or_else(|| foreign::binary(body))
+        if let Some(foreign) = captures::binary(body)
+            .or_else(|| detect_unsupported_compressed_profile(body))
+            .or_else(|| foreign::binary(body))
         {
             return Err(foreign);
         }
         if is_text(body) {
             return of_text(&text(body));
         }
-        protobuf::format(body).or_else(|| tree::format(body)).ok_or(DetectError::Unknown)
+        protobuf::format(body).or_else(|| tree::format(body)).ok_or(FormatDetectionError::Unknown)
     }
 }
 
 /// Recognises a compressed raw output file of the memory profilers memray or heaptrack, and returns the error that says how to convert it.
 /// Only the beginning of the LZ4 or Zstandard data is decompressed.
-pub fn detect_compressed_capture(body: &[u8]) -> Option<DetectError> {
+pub fn detect_unsupported_compressed_profile(body: &[u8]) -> Option<FormatDetectionError> {
     captures::binary(&first_bytes::<{ captures::MAGIC_BYTES }>(body))
 }
 
-fn of_text(text: &str) -> Result<Format, DetectError> {
+fn of_text(text: &str) -> Result<ProfileFileFormat, FormatDetectionError> {
     if text.trim().is_empty() {
-        return Err(DetectError::Empty);
+        return Err(FormatDetectionError::Empty);
     }
     structured(text).unwrap_or_else(|| stacks(text).map_err(|error| foreign::report(text).unwrap_or(error)))
 }
 
 /// Detects the text formats that can be recognised from their beginning. `None` if the text may be plain stacks.
-pub(crate) fn structured(text: &str) -> Option<Result<Format, DetectError>> {
+pub(crate) fn structured(text: &str) -> Option<Result<ProfileFileFormat, FormatDetectionError>> {
     let is_found = |is_recognised: fn(&str) -> bool, format| is_recognised(text).then_some(Ok(format));
     // Check for Go text first, because a goroutine dump may be preceded by log output of any kind.
-    is_found(go_text::is_recognised, Format::GoText)
+    is_found(go_text::is_recognised, ProfileFileFormat::GoText)
         .or_else(|| json::format(text))
         .or_else(|| captures::text(text).or_else(|| foreign::text(text)).map(Err))
-        .or_else(|| is_found(callgrind::is_recognised, Format::Callgrind))
-        .or_else(|| is_found(jemalloc::is_recognised, Format::Jemalloc))
-        .or_else(|| is_found(perf_script::is_recognised, Format::PerfScript))
-        .or_else(|| is_found(austin::is_recognised, Format::Folded))
+        .or_else(|| is_found(callgrind::is_recognised, ProfileFileFormat::Callgrind))
+        .or_else(|| is_found(jemalloc::is_recognised, ProfileFileFormat::Jemalloc))
+        .or_else(|| is_found(perf_script::is_recognised, ProfileFileFormat::PerfScript))
+        .or_else(|| is_found(austin::is_recognised, ProfileFileFormat::Folded))
 }
 
 /// Counts the lines of a text by their shape.
@@ -135,7 +136,7 @@ impl LineCounts {
 
 /// Classifies a text by its lines. In folded stacks, all but a few stray lines end in a count. If no line does, each line may be one stack.
 /// Prose is neither, because its lines have spaces and no `;`.
-fn stacks(text: &str) -> Result<Format, DetectError> {
+fn stacks(text: &str) -> Result<ProfileFileFormat, FormatDetectionError> {
     let mut counts = LineCounts::default();
     let lines = lines(text).map(|(_, line)| line.trim_start_matches([' ', '\t']));
     lines
@@ -144,24 +145,24 @@ fn stacks(text: &str) -> Result<Format, DetectError> {
         .for_each(|line| counts.add(line));
     let LineCounts { lines: all, counted, numbered, table_rows, count_first, stacks, multi_frame } = counts;
     match counted {
-        0 if all == 0 => Err(DetectError::Empty),
+        0 if all == 0 => Err(FormatDetectionError::Empty),
         // Treat the text as a table, such as CSV, if all lines but one look like table rows. That one line may be the table's header.
-        0 if table_rows > 0 && table_rows + 1 >= all => Err(DetectError::Foreign {
+        0 if table_rows > 0 && table_rows + 1 >= all => Err(FormatDetectionError::Foreign {
             what: "a table of stacks and counts",
             advice: "replace the separator before each count with a space",
         }),
-        0 if count_first == all => Err(DetectError::Foreign {
+        0 if count_first == all => Err(FormatDetectionError::Foreign {
             what: "a list with the counts before the stacks",
             advice: "put each count after its stack",
         }),
         // The lines end in counts with units, such as `5ms`. Let the decoder report the invalid
         // line.
-        0 if numbered == all => Ok(Format::Folded),
-        0 if stacks == all && multi_frame > 0 => Ok(Format::Lines),
-        0 => Err(DetectError::Unknown),
-        _ if counted == all || (counted * 2 >= all && stacks > 0) => Ok(Format::Folded),
-        _ if stacks * 2 >= all => Err(DetectError::Mixed { counted, lines: all }),
-        _ => Err(DetectError::Unknown),
+        0 if numbered == all => Ok(ProfileFileFormat::Folded),
+        0 if stacks == all && multi_frame > 0 => Ok(ProfileFileFormat::Lines),
+        0 => Err(FormatDetectionError::Unknown),
+        _ if counted == all || (counted * 2 >= all && stacks > 0) => Ok(ProfileFileFormat::Folded),
+        _ if stacks * 2 >= all => Err(FormatDetectionError::Mixed { counted, lines: all }),
+        _ => Err(FormatDetectionError::Unknown),
     }
 }
 

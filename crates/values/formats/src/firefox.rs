@@ -20,7 +20,7 @@ use crate::series::SeriesList;
 use crate::stacks::Stacks;
 use crate::text::truncate_for_error;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 /// A JSON file is refused if it is more than this many times as large as the size limit of a decoded profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -45,7 +45,7 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
@@ -86,7 +86,7 @@ pub(crate) fn series(
         }
     }
     let skipped = (negative > 0).then(|| format!("{negative} samples have negative weights and were left out"));
-    Ok(DecodedBody { skipped: skipped.into_iter().collect(), ..series.into() })
+    Ok(DecodedRequestBody { skipped: skipped.into_iter().collect(), ..series.into() })
 }
 
 fn not_firefox(error: impl fmt::Display) -> FormatError {

@@ -2,7 +2,7 @@
 
 /// A supported profile format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Format {
+pub enum ProfileFileFormat {
     /// A pprof message, gzip or plain.
     Pprof,
     /// A recording of the Java Flight Recorder.
@@ -43,7 +43,7 @@ pub enum Format {
     OtlpJson,
 }
 
-impl Format {
+impl ProfileFileFormat {
     /// All supported formats.
     pub const ALL: [Self; 19] = [
         Self::Pprof,

@@ -16,7 +16,7 @@ use crate::rows::Rows;
 use crate::skipped::SkippedParts;
 use crate::text::lines;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams, heap_samples};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams, heap_samples};
 
 /// The kind of a Go text profile, according to its header line.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -91,7 +91,11 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 }
 
 /// Decodes a Go text profile or goroutine dump into one series.
-pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    text: &str,
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedRequestBody, FormatError> {
     let mut rows = Rows::new(limits);
     let mut skipped = SkippedParts::default();
     let kind = match Kind::of(text) {
@@ -106,7 +110,7 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
     let duration_nanos = if is_cumulative { 0 } else { source.duration_ns() };
     let tables = rows.finish(&ProfileHeader { time_nanos: source.from_ns, duration_nanos, ..head })?;
     let labels: &[_] = if is_cumulative {
-        &[(label_name::DELTA, "true")]
+        &[(label_name::DELTA_COMPUTATION_ENABLED, "true")]
     } else if is_snapshot_type(&format!(":{name}")) {
         &[]
     } else {
@@ -117,7 +121,7 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
     let series =
         vec![source.series_from_tables(service, &name, if is_empty && is_cumulative { &[] } else { labels }, tables)];
     let (series, idle) = if is_empty { (Vec::new(), series) } else { (series, Vec::new()) };
-    Ok(DecodedBody { series, idle, skipped: skipped.messages(), ..DecodedBody::default() })
+    Ok(DecodedRequestBody { series, idle, skipped: skipped.messages(), ..DecodedRequestBody::default() })
 }
 
 fn read_records(text: &str, kind: Kind<'_>, rows: &mut Rows, skipped: &mut SkippedParts) -> Result<(), FormatError> {

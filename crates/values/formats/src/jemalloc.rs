@@ -11,7 +11,7 @@ use crate::rows::Rows;
 use crate::skipped::SkippedParts;
 use crate::text::lines;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams, heap_samples};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams, heap_samples};
 
 const HEADER: &str = "heap_v2/";
 /// Programs that are loaded below this address are not relocated, so their runtime addresses equal
@@ -59,7 +59,11 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 }
 
 /// Decodes one series with the memory in use. If jemalloc ran with `prof_accum`, it also has the allocations since the start.
-pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    text: &str,
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedRequestBody, FormatError> {
     let mut lines = content(text).skip_while(|(_, line)| !line.starts_with(HEADER));
     let rate = lines.next().and_then(|(_, line)| line[HEADER.len()..].parse::<i64>().ok());
     let rate = rate.ok_or_else(|| FormatError::malformed("not a jemalloc heap file: it has no `heap_v2/RATE` line"))?;
@@ -90,9 +94,9 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
     pending.into_iter().for_each(|(at, _)| skipped.add_line(at));
     let tables =
         rows.finish(&ProfileHeader { time_nanos: source.from_ns, ..heap_samples::head(rate, has_allocations) })?;
-    let mut decoded = DecodedBody { skipped: skipped.messages(), ..DecodedBody::default() };
+    let mut decoded = DecodedRequestBody { skipped: skipped.messages(), ..DecodedRequestBody::default() };
     if tables.sample_count() > 0 {
-        let labels: &[_] = if has_allocations { &[(label_name::DELTA, "true")] } else { &[] };
+        let labels: &[_] = if has_allocations { &[(label_name::DELTA_COMPUTATION_ENABLED, "true")] } else { &[] };
         let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
         decoded.series.push(source.series_from_tables(service, "memory", labels, tables));
         decoded.warnings.extend(book.names.is_empty().then(|| NO_NAMES.to_owned()));

@@ -29,7 +29,7 @@ use crate::jfr::chunk::{Chunk, RawChunk};
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::invalid_recording;
 use crate::jfr::schedule::Schedule;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
@@ -41,7 +41,7 @@ pub(crate) fn series(
     labels: Option<&[u8]>,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     if body.is_empty() {
         return Err(FormatError::malformed("the JFR recording is empty: it has 0 bytes"));
     }
@@ -114,11 +114,11 @@ pub(crate) fn series(
     let message = format!(
         "the recording is unfinished: its last {unfinished} bytes are not a complete JFR chunk and were skipped"
     );
-    Ok(DecodedBody {
+    Ok(DecodedRequestBody {
         series,
         idle: profiles.idle,
         skipped: if unfinished > 0 { vec![message] } else { Vec::new() },
-        ..DecodedBody::default()
+        ..DecodedRequestBody::default()
     })
 }
 

@@ -42,11 +42,11 @@ use flamelake_model::label_name;
 use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables, RejectReason};
 
 pub use app_name::{AppName, quote_label_value};
-pub use body::{declared_format, decode};
-pub use detect::{DetectError, INSTRUMENTS_TRACE_ERROR, detect_compressed_capture};
-pub use format::Format;
+pub use body::{decode_profile_body, format_declared_by_request};
+pub use detect::{FormatDetectionError, INSTRUMENTS_TRACE_ERROR, detect_unsupported_compressed_profile};
+pub use format::ProfileFileFormat;
 pub use pprof::{derive_profile_name, is_average_aggregation};
-pub use series::{DecodedBody, ProfileContent, PushSeries, UnvalidatedProfile};
+pub use series::{DecodedRequestBody, ProfileContent, PushSeries, UnvalidatedProfile};
 pub use text_type::is_profile_type_suffix;
 pub use unpack::{decompress, is_compressed};
 
@@ -117,7 +117,7 @@ pub struct IngestQueryParams {
 impl IngestQueryParams {
     /// Returns the service name from the label `service_name`, or else from the application name. It identifies the service in the report
     /// about a body that could not be decoded.
-    pub fn service(&self) -> &str {
+    pub fn service_name(&self) -> &str {
         let stated = self.app.labels.get(label_name::SERVICE_NAME).filter(|name| !name.is_empty());
         stated.map_or_else(|| text_type::SuffixProfileType::split_suffix(&self.app.app).0, String::as_str)
     }
@@ -212,7 +212,7 @@ pub enum FormatError {
         "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the application name in .cpu, .wall, .inuse_space or another suffix listed in docs/ingest.md"
     )]
     UnknownType(String),
-    /// The body is an OTLP export. The caller passes it to [`otlp::decode`] with its memory budget.
+    /// The body is an OTLP export. The caller passes it to [`otlp::decode_profile_body`] with its memory budget.
     #[error("OTLP profiles go to /v1development/profiles: the body is an OTLP export, so send it to that endpoint")]
     Otlp {
         /// The decompressed body.

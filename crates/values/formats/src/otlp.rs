@@ -24,20 +24,20 @@ pub use self::budget::MemoryBudget;
 use self::check::check;
 use self::layout::{Evidence, Layout};
 use self::wire::{Export, Profile};
-pub use self::wire::{ExportResponse, PartialSuccess, UndecodedExportRequest};
-use crate::DecodedBody;
+pub use self::wire::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
+use crate::DecodedRequestBody;
 
 /// Decodes all profiles of an OTLP request. `declares_newest_schema` is true if a header of the request declares the newest version of the
 /// OTLP profiles schema.
 ///
 /// # Errors
 /// `invalid_argument` with the cause. A request is refused as a whole.
-pub fn decode(
+pub fn decode_export_request(
     request: &UndecodedExportRequest,
     declares_newest_schema: bool,
     now_ns: i64,
     budget: &impl MemoryBudget,
-) -> Result<DecodedBody, StatusError> {
+) -> Result<DecodedRequestBody, StatusError> {
     read(request, declares_newest_schema, budget)
         .and_then(|export| convert::series(&export, now_ns))
         .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))

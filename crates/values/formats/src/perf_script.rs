@@ -14,7 +14,7 @@ use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::lines;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 /// Maximum number of event kinds in one file.
 const KINDS_MAX: usize = 100;
@@ -63,7 +63,11 @@ struct EventStacks {
 }
 
 /// Decodes the output of `perf script` into separate series for each kind of event, such as `cycles` or `cpu-clock`.
-pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
+pub(crate) fn series(
+    text: &str,
+    source: &IngestQueryParams,
+    limits: DecodeLimits,
+) -> Result<DecodedRequestBody, FormatError> {
     let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
     let mut skipped = SkippedParts::default();
     let mut odd = 0_usize;
@@ -118,7 +122,7 @@ pub(crate) fn series(text: &str, source: &IngestQueryParams, limits: DecodeLimit
             series.extend(tables.map(|tables| source.series_from_tables(service, name, &[], tables)));
         }
     }
-    Ok(DecodedBody { series, skipped: skipped.messages(), ..DecodedBody::default() })
+    Ok(DecodedRequestBody { series, skipped: skipped.messages(), ..DecodedRequestBody::default() })
 }
 
 /// Whether a line belongs to the current event, as a frame or source position, rather than starting the next one.

@@ -6,9 +6,9 @@
 use std::collections::HashMap;
 
 use flamelake_model::{is_snapshot_type, label_name};
-use flamelake_pprof::inflate::Inflater;
-use flamelake_pprof::reader::{BYTES, ProtobufErrorMessage, ProtobufReader, VARINT};
-use flamelake_pprof::{DecodeError, FieldValue, append_field, sanitise_type_part};
+use flamelake_pprof::inflate::GzipDecompressor;
+use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
+use flamelake_pprof::{DecodeError, ProtobufFieldValue, append_field, sanitise_profile_type_part};
 use serde::Deserialize;
 
 use crate::{DecodeLimits, FormatError, IngestQueryParams};
@@ -60,13 +60,14 @@ pub fn derive_profile_name(message: &[u8]) -> Result<String, DecodeError> {
 pub(crate) fn move_to_start(message: &mut Vec<u8>, is_late: impl Fn(i64, i64) -> bool) -> Result<(), DecodeError> {
     let ProfileFields { time_ns, duration_ns, .. } = parts(message)?;
     if is_late(time_ns, duration_ns) {
-        append_field(message, 9, FieldValue::Int(time_ns.saturating_sub(duration_ns) as u64));
+        append_field(message, 9, ProtobufFieldValue::Int(time_ns.saturating_sub(duration_ns) as u64));
     }
     Ok(())
 }
 
 fn parts(message: &[u8]) -> Result<ProfileFields<'_>, DecodeError> {
-    ProfileFields::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.with_detected_format(message))
+    ProfileFields::read(message)
+        .map_err(|what| DecodeError::Wire { what, at: 0 }.replace_if_input_is_not_pprof(message))
 }
 
 /// Turns a pprof, gzip or plain, into a series. `None` if the body is empty.
@@ -79,24 +80,24 @@ pub(crate) fn series(
     if body.is_empty() {
         return Ok(None);
     }
-    let mut inflater = Inflater::default();
+    let mut inflater = GzipDecompressor::default();
     let message = inflater.decompress(body, limits.bytes_max)?;
     let parts = parts(message)?;
     let name = parts.name(types);
     let mut message =
         parts.repair_message(message, types, &source.spy, limits.bytes_max).map_err(FormatError::malformed)?;
     if source.is_now || parts.time_ns < YEAR_1970_NS {
-        append_field(&mut message, 9, FieldValue::Int(source.from_ns as u64));
+        append_field(&mut message, 9, ProtobufFieldValue::Int(source.from_ns as u64));
     }
     let Declarations { states, is_cumulative } = parts.declarations(&name, types, source);
     // The heap and lock profiles of SDKs have no duration, so use the duration of the request's time range. Do not do this for cumulative
     // values, because they cover an unknown, longer time.
     if parts.duration_ns <= 0 && source.duration_ns() > 0 && !is_cumulative {
-        append_field(&mut message, 10, FieldValue::Int(source.duration_ns() as u64));
+        append_field(&mut message, 10, ProtobufFieldValue::Int(source.duration_ns() as u64));
     }
     let mut declared = vec![
         (label_name::SNAPSHOT_SAMPLE_TYPES, states.as_str()),
-        (label_name::DELTA, if is_cumulative { "true" } else { "" }),
+        (label_name::DELTA_COMPUTATION_ENABLED, if is_cumulative { "true" } else { "" }),
     ];
     declared.retain(|(_, value)| !value.is_empty());
     Ok(Some(source.series(&source.app.app, &name, &declared, ProfileContent::Pprof(message.into()))))
@@ -135,7 +136,7 @@ fn numbers(mut message: ProtobufReader<'_>) -> Result<[u64; 5], ProtobufErrorMes
     let mut numbers = [0; 5];
     while !message.is_empty() {
         match message.tag()? {
-            (field @ 1..=4, VARINT) => numbers[field as usize] = message.varint()?,
+            (field @ 1..=4, WIRE_TYPE_VARINT) => numbers[field as usize] = message.varint()?,
             (field, wire) => message.skip(field, wire)?,
         }
     }
@@ -148,16 +149,22 @@ impl<'a> ProfileFields<'a> {
         let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             match reader.tag()? {
-                (1, BYTES) => parts.sample_types.push(numbers(reader.nested_message(BYTES)?)?[1]),
-                (4, BYTES) => parts.location_ids.push(numbers(reader.nested_message(BYTES)?)?[1]),
-                (5, BYTES) => {
-                    let [_, id, name, _, filename] = numbers(reader.nested_message(BYTES)?)?;
+                (1, WIRE_TYPE_LENGTH_DELIMITED) => {
+                    parts.sample_types.push(numbers(reader.nested_message(WIRE_TYPE_LENGTH_DELIMITED)?)?[1])
+                }
+                (4, WIRE_TYPE_LENGTH_DELIMITED) => {
+                    parts.location_ids.push(numbers(reader.nested_message(WIRE_TYPE_LENGTH_DELIMITED)?)?[1])
+                }
+                (5, WIRE_TYPE_LENGTH_DELIMITED) => {
+                    let [_, id, name, _, filename] = numbers(reader.nested_message(WIRE_TYPE_LENGTH_DELIMITED)?)?;
                     parts.functions.push(Function { id, name, filename });
                 }
-                (6, BYTES) => parts.texts.push(reader.bytes()?),
-                (11, BYTES) => parts.period_type = numbers(reader.nested_message(BYTES)?)?[1],
-                (9, VARINT) => parts.time_ns = reader.varint()? as i64,
-                (10, VARINT) => parts.duration_ns = reader.varint()? as i64,
+                (6, WIRE_TYPE_LENGTH_DELIMITED) => parts.texts.push(reader.bytes()?),
+                (11, WIRE_TYPE_LENGTH_DELIMITED) => {
+                    parts.period_type = numbers(reader.nested_message(WIRE_TYPE_LENGTH_DELIMITED)?)?[1]
+                }
+                (9, WIRE_TYPE_VARINT) => parts.time_ns = reader.varint()? as i64,
+                (10, WIRE_TYPE_VARINT) => parts.duration_ns = reader.varint()? as i64,
                 (field, wire) => reader.skip(field, wire)?,
             }
         }
@@ -180,12 +187,13 @@ impl<'a> ProfileFields<'a> {
     }
 
     fn declarations(&self, name: &str, types: Option<&SampleTypes>, source: &IngestQueryParams) -> Declarations {
-        let mut is_cumulative = source.app.labels.get(label_name::DELTA).is_some_and(|delta| delta == "true");
+        let mut is_cumulative =
+            source.app.labels.get(label_name::DELTA_COMPUTATION_ENABLED).is_some_and(|delta| delta == "true");
         let mut states = Vec::new();
         for kind in self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))) {
             let Some(declared) = types.and_then(|types| types.get(&*kind)) else { continue };
             if declared.aggregation.as_deref().is_some_and(is_average_aggregation) {
-                states.push(sanitise_type_part(&kind).into_owned());
+                states.push(sanitise_profile_type_part(&kind).into_owned());
             } else {
                 is_cumulative |= declared.cumulative == Some(true) && !is_snapshot_type(&format!("{name}:{kind}"));
             }
@@ -266,13 +274,13 @@ impl Repair<'_> {
         while !reader.is_empty() {
             let start = reader.rest;
             match reader.tag()? {
-                (1, BYTES) if self.dashes => {
+                (1, WIRE_TYPE_LENGTH_DELIMITED) if self.dashes => {
                     let part = reader.bytes()?;
                     let text = self.parts.text(numbers(ProtobufReader::new(part))?[1]);
                     let text: Vec<u8> = text.iter().map(|byte| if *byte == b'-' { b'_' } else { *byte }).collect();
-                    append_field(&mut out, 1, FieldValue::Bytes(&with_field(part, 1, texts.number(text))));
+                    append_field(&mut out, 1, ProtobufFieldValue::Bytes(&with_field(part, 1, texts.number(text))));
                 }
-                (5, BYTES) => {
+                (5, WIRE_TYPE_LENGTH_DELIMITED) => {
                     let part = reader.bytes()?;
                     let part = self.function(part, functions, &mut texts);
                     if texts.bytes > bytes_max {
@@ -280,7 +288,7 @@ impl Repair<'_> {
                             "the profile exceeds the size limit after the server added file names to its function names: send a smaller profile",
                         );
                     }
-                    append_field(&mut out, 5, FieldValue::Bytes(&part));
+                    append_field(&mut out, 5, ProtobufFieldValue::Bytes(&part));
                     functions += 1;
                 }
                 (field, wire) => {
@@ -289,7 +297,7 @@ impl Repair<'_> {
                 }
             }
         }
-        texts.order.iter().for_each(|text| append_field(&mut out, 6, FieldValue::Bytes(text)));
+        texts.order.iter().for_each(|text| append_field(&mut out, 6, ProtobufFieldValue::Bytes(text)));
         Ok(out)
     }
 
@@ -297,7 +305,7 @@ impl Repair<'_> {
         let mut part = part.to_vec();
         let function = self.parts.functions.get(at).copied().unwrap_or_default();
         if let Some(id) = self.parts.location_ids.get(at).filter(|_| self.ids) {
-            append_field(&mut part, 1, FieldValue::Int(*id));
+            append_field(&mut part, 1, ProtobufFieldValue::Int(*id));
         }
         let name = self.parts.text(function.name);
         let file = self.parts.text(function.filename);
@@ -306,7 +314,7 @@ impl Repair<'_> {
             let known = texts.functions.get(&key).copied();
             let number = known.unwrap_or_else(|| texts.number([file, b" ", name].concat()));
             texts.functions.insert(key, number);
-            append_field(&mut part, 2, FieldValue::Int(number));
+            append_field(&mut part, 2, ProtobufFieldValue::Int(number));
         }
         part
     }
@@ -314,7 +322,7 @@ impl Repair<'_> {
 
 fn with_field(part: &[u8], field: u32, number: u64) -> Vec<u8> {
     let mut part = part.to_vec();
-    append_field(&mut part, field, FieldValue::Int(number));
+    append_field(&mut part, field, ProtobufFieldValue::Int(number));
     part
 }
 

@@ -6,7 +6,7 @@ use flamelake_testkit::fuzz;
 
 use crate::shown::{decode_any_format, own_costs};
 use crate::tests::{limits, source};
-use crate::{Format, decode, decompress};
+use crate::{ProfileFileFormat, decode_profile_body, decompress};
 
 const WALL: &str = "wall:wall:nanoseconds";
 const GOROUTINES: &str = "goroutines:goroutine:count";
@@ -36,7 +36,7 @@ const EXPECTED: [(&str, &str, i64, &str, i64); 19] = [
 ];
 
 fn file(name: &str) -> Vec<u8> {
-    let path = flamelake_testkit::package_dir().join("testdata").join(name);
+    let path = flamelake_testkit::cargo_package_dir().join("testdata").join(name);
     decompress(&std::fs::read(path).unwrap().into(), 1 << 24).unwrap().into()
 }
 
@@ -76,12 +76,12 @@ fn text_is_read_as_people_save_it() {
 }
 
 /// Fuzzes a decoder with the files whose names begin with `start`, and with further inputs.
-pub(crate) fn fuzz(format: Format, start: &str, more: &[&[u8]]) {
+pub(crate) fn fuzz(format: ProfileFileFormat, start: &str, more: &[&[u8]]) {
     let mut names: Vec<&str> = EXPECTED.iter().map(|(name, ..)| *name).filter(|name| name.starts_with(start)).collect();
     names.dedup();
     let small = names.into_iter().map(file).filter(|file| file.len() < 4096);
     let corpus: Vec<Vec<u8>> = small.chain(more.iter().map(|input| input.to_vec())).collect();
     fuzz::fuzz_with_mutations(format.name(), &corpus, |input| {
-        let _ = decode(&Bytes::copy_from_slice(input), "", Some(format), &source("s"), limits());
+        let _ = decode_profile_body(&Bytes::copy_from_slice(input), "", Some(format), &source("s"), limits());
     });
 }

@@ -8,7 +8,7 @@ use crate::DecodeLimits;
 
 /// The result of decoding a request body.
 #[derive(Debug, Default)]
-pub struct DecodedBody {
+pub struct DecodedRequestBody {
     /// The series to store.
     pub series: Vec<PushSeries>,
     /// An empty profile for each profile type that was recorded but has no samples in the body. These profiles show that the process was
@@ -20,7 +20,7 @@ pub struct DecodedBody {
     pub warnings: Vec<String>,
 }
 
-impl From<Vec<PushSeries>> for DecodedBody {
+impl From<Vec<PushSeries>> for DecodedRequestBody {
     fn from(series: Vec<PushSeries>) -> Self {
         Self { series, ..Self::default() }
     }
@@ -52,7 +52,7 @@ impl SeriesList {
     }
 }
 
-impl From<SeriesList> for DecodedBody {
+impl From<SeriesList> for DecodedRequestBody {
     fn from(list: SeriesList) -> Self {
         list.series.into()
     }

@@ -6,7 +6,7 @@ use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::name_unsymbolised_frame;
 
 use super::tests::{frames, limits, source};
-use crate::{DecodedBody, PushSeries};
+use crate::{DecodedRequestBody, PushSeries};
 
 /// Renders each series as a line `service name:type:unit [profile_name]`, followed by one line per
 /// stack. Stacks are root first, with frames as `function file:line`.
@@ -66,9 +66,9 @@ pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<Stri
 }
 
 /// Decodes a file of any format, as `/ingest` does.
-pub(crate) fn decode_any_format(file: impl AsRef<[u8]>) -> Result<DecodedBody, String> {
+pub(crate) fn decode_any_format(file: impl AsRef<[u8]>) -> Result<DecodedRequestBody, String> {
     let body = bytes::Bytes::copy_from_slice(file.as_ref());
-    crate::decode(&body, "", None, &source("s"), limits()).map_err(|refused| refused.to_string())
+    crate::decode_profile_body(&body, "", None, &source("s"), limits()).map_err(|refused| refused.to_string())
 }
 
 /// Decodes a file of any format and renders it, followed by the messages about skipped data.

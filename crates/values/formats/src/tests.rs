@@ -10,7 +10,7 @@ use super::stacks::Stacks;
 use super::text::text;
 use super::text_type::SuffixProfileType;
 use super::{DecodeLimits, FormatError, IngestQueryParams, folded, jfr, pprof, speedscope, tree};
-use crate::{Format, PushSeries, decode};
+use crate::{ProfileFileFormat, PushSeries, decode_profile_body};
 
 pub(crate) fn source(name: &str) -> IngestQueryParams {
     let app = AppName::parse(name).unwrap();
@@ -163,7 +163,7 @@ fn speedscope_profiles_are_series() {
 }
 
 fn cpu() -> Vec<u8> {
-    flamelake_testkit::ProfileBuilder::cpu().stack("a;b", &[1]).encode_uncompressed()
+    flamelake_testkit::ProfileBuilder::cpu().add_sample("a;b", &[1]).encode_uncompressed()
 }
 
 #[test]
@@ -181,17 +181,17 @@ fn a_pprof_without_time_takes_that_of_the_query() {
 fn packed_files_are_read_as_what_they_hold() {
     let zstd = |plain: &[u8]| zstd::bulk::compress(plain, 1).unwrap();
     for (plain, format, series) in [
-        (jfr::fixture::recording(), Format::Jfr, 2),
-        (cpu(), Format::Pprof, 1),
-        (b"a;b 1\n".to_vec(), Format::Folded, 1),
+        (jfr::fixture::recording(), ProfileFileFormat::Jfr, 2),
+        (cpu(), ProfileFileFormat::Pprof, 1),
+        (b"a;b 1\n".to_vec(), ProfileFileFormat::Folded, 1),
     ] {
         let packed = Bytes::from(zstd(&plain));
         for stated in [None, Some(format)] {
-            let decoded = decode(&packed, "", stated, &source("a"), limits()).unwrap();
+            let decoded = decode_profile_body(&packed, "", stated, &source("a"), limits()).unwrap();
             assert_eq!(decoded.series.len(), series, "{format:?} {stated:?}");
         }
         // Only a JFR recording is recognised while it is still compressed.
-        assert_eq!(Format::detect(&packed).is_ok(), format == Format::Jfr);
+        assert_eq!(ProfileFileFormat::detect(&packed).is_ok(), format == ProfileFileFormat::Jfr);
     }
 }
 
@@ -272,7 +272,8 @@ fn a_form_with_one_file_needs_no_name_for_it() {
             body.extend([head.as_bytes(), content, b"\r\n"].concat());
         }
         body.extend(b"--b1--\r\n");
-        let decoded = decode(&body.into(), "multipart/form-data; boundary=b1", stated, &source("a"), limits());
+        let decoded =
+            decode_profile_body(&body.into(), "multipart/form-data; boundary=b1", stated, &source("a"), limits());
         decoded.map(|decoded| (decoded.series.len(), decoded.skipped.len())).map_err(|refused| refused.to_string())
     };
     let cpu = cpu();
@@ -287,11 +288,11 @@ fn a_form_with_one_file_needs_no_name_for_it() {
     ] {
         assert_eq!(of(parts, None), Ok((1, 0)), "{parts:?}");
     }
-    assert_eq!(of(&[("recording", file, &recording)], Some(Format::Jfr)), Ok((2, 0)));
+    assert_eq!(of(&[("recording", file, &recording)], Some(ProfileFileFormat::Jfr)), Ok((2, 0)));
     // A plain field, ambiguous text, or one of several files is not accepted as the profile.
     assert_eq!(of(&[("notes", file, b"x")], None), Ok((0, 1)));
     assert_eq!(of(&[("app", "", b"shop")], None), Ok((0, 1)));
     assert_eq!(of(&[config, ("a", file, &cpu), ("b", file, &cpu)], None), Ok((0, 1)));
     let no_recording = Err("the form has no file named jfr".to_owned());
-    assert_eq!(of(&[("profile", file, &cpu)], Some(Format::Jfr)), no_recording);
+    assert_eq!(of(&[("profile", file, &cpu)], Some(ProfileFileFormat::Jfr)), no_recording);
 }

@@ -6,7 +6,7 @@
 use flamelake_pprof::reader::ProtobufReader;
 
 use crate::stacks::{ROOT, Stacks};
-use crate::{DecodeLimits, Format, FormatError};
+use crate::{DecodeLimits, FormatError, ProfileFileFormat};
 
 /// Maximum total length of the frame names that are looked up while one trie is decoded. It bounds the CPU time: many stacks in a small
 /// body can share one long prefix, which is looked up again for each of them.
@@ -132,7 +132,7 @@ fn value(value: u64) -> i64 {
 
 /// Detects whether the whole body is in the format `tree` or `trie`. Both formats have the same record layout, but only the names in a trie
 /// contain the frame separator `;`.
-pub(crate) fn format(body: &[u8]) -> Option<Format> {
+pub(crate) fn format(body: &[u8]) -> Option<ProfileFileFormat> {
     let mut reader = ProtobufReader::new(body);
     let mut open = 1_u64;
     let mut has_separator = false;
@@ -145,5 +145,5 @@ pub(crate) fn format(body: &[u8]) -> Option<Format> {
         }
         has_separator |= name.contains(&b';');
     }
-    reader.is_empty().then_some(if has_separator { Format::Trie } else { Format::Tree })
+    reader.is_empty().then_some(if has_separator { ProfileFileFormat::Trie } else { ProfileFileFormat::Tree })
 }

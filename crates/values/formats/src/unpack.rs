@@ -4,7 +4,7 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 use flamelake_pprof::DecodeError;
-use flamelake_pprof::inflate::Inflater;
+use flamelake_pprof::inflate::GzipDecompressor;
 use lz4_flex::frame::FrameDecoder;
 
 use crate::FormatError;
@@ -37,7 +37,7 @@ pub fn decompress(body: &Bytes, bytes_max: usize) -> Result<Bytes, FormatError> 
             ));
         }
         plain = match codec {
-            Codec::Gzip => Bytes::copy_from_slice(Inflater::default().decompress(&plain, bytes_max)?),
+            Codec::Gzip => Bytes::copy_from_slice(GzipDecompressor::default().decompress(&plain, bytes_max)?),
             codec => codec.unpack(&plain, bytes_max)?,
         };
     }

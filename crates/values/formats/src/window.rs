@@ -5,14 +5,14 @@
 //! by the same amount, so rates stay correct. Only the last profile has to be within the window, because ingestion accepts or rejects a
 //! recording as a whole.
 
-use flamelake_model::describe_duration;
+use flamelake_model::format_duration_in_words;
 use flamelake_pprof::ProfileTables;
 
-use crate::{DecodeLimits, DecodedBody, ProfileContent};
+use crate::{DecodeLimits, DecodedRequestBody, ProfileContent};
 
 /// Shifts the timestamps of profiles that are too old or too far in the future, and adds a warning. Profiles that arrived as pprof are not
 /// shifted, so ingestion rejects them later.
-pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: DecodeLimits) {
+pub(crate) fn move_into_window(decoded: &mut DecodedRequestBody, now_ns: i64, limits: DecodeLimits) {
     let profiles = decoded.series.iter_mut().chain(&mut decoded.idle).flat_map(|series| &mut series.profiles);
     let (mut all, ids): (Vec<&mut ProfileTables>, Vec<&mut String>) = profiles
         .filter_map(|profile| match &mut profile.content {
@@ -37,13 +37,13 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let why = if last < oldest {
         format!(
             "the recording began {} ago, which is older than the server accepts ({}; reject_older_than, retention_period)",
-            describe_duration(now_ns.saturating_sub(first)),
-            describe_duration(limits.age_max_ns)
+            format_duration_in_words(now_ns.saturating_sub(first)),
+            format_duration_in_words(limits.age_max_ns)
         )
     } else {
         format!(
             "the time of the recording is {} in the future (reject_newer_than)",
-            describe_duration(last.saturating_sub(now_ns))
+            format_duration_in_words(last.saturating_sub(now_ns))
         )
     };
     // If a long recording has just ended, its start may be too old for the server to accept. Its end can still be recent enough, and then
@@ -55,7 +55,7 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
         (true, _) => format!("{why}: it was stored with its end time"),
         (false, true) => format!("{why}: it was stored with the current time"),
         (false, false) => {
-            format!("{why}: it was stored in the {} before now", describe_duration(last.saturating_sub(first)))
+            format!("{why}: it was stored in the {} before now", format_duration_in_words(last.saturating_sub(first)))
         }
     });
 }
@@ -82,7 +82,7 @@ mod tests {
             };
             source.series_from_tables("a", "process_cpu", &[], ProfileTables::empty(&head).unwrap())
         });
-        let mut decoded = DecodedBody::from(series.collect::<Vec<_>>());
+        let mut decoded = DecodedRequestBody::from(series.collect::<Vec<_>>());
         move_into_window(&mut decoded, source.from_ns, limits());
         let ages = decoded.series.iter().map(|series| {
             let ProfileContent::Tables(tables) = &series.profiles[0].content else { panic!("tables") };

@@ -7,7 +7,7 @@
 //! pushes, not on where they are stored.
 
 use crate::process::SampleLabelNames;
-use crate::selection::Selection;
+use crate::selection::ProfileSelectionCriteria;
 use crate::sorted::merge_sorted;
 use crate::{Labels, ProfileId};
 
@@ -29,10 +29,10 @@ pub type GroupByValues = Vec<Option<String>>;
 
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
-pub struct PushCoverageQuery {
+pub struct PushTimesAndSumsQuery {
     /// The profiles to sum. A matcher on a sample label, such as a thread name, affects only the sums. A push whose samples do not match is
     /// still listed, with a sum of 0.
-    pub selection: Selection,
+    pub selection: ProfileSelectionCriteria,
     /// The ids of the profiles to read. If the list is empty, all profiles are read.
     pub profile_ids: Vec<ProfileId>,
     /// Label names to group the sums by.
@@ -50,7 +50,7 @@ pub struct PushCoverageQuery {
 
 /// A summary of consecutive pushes of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PushSummary {
+pub struct ConsecutivePushesSummary {
     /// When the first of the summarised profiles began, in Unix milliseconds.
     pub first_ms: i64,
     /// When the last of the summarised profiles began, in Unix milliseconds.
@@ -65,7 +65,7 @@ pub struct PushSummary {
     pub duration_ns: i64,
 }
 
-impl PushSummary {
+impl ConsecutivePushesSummary {
     /// Creates the summary of a single push. A duration of 0 or less is treated as unknown.
     #[inline]
     pub fn from_push(time_ms: i64, duration_ns: i64) -> Self {
@@ -103,7 +103,7 @@ impl PushSummary {
 
 /// Sorts summaries of pushes by time, and merges neighbours. Time is divided into intervals of `summary_interval_ms`. Two summaries are
 /// merged if both begin in the same interval, and at most two minutes separate them.
-pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, summary_interval_ms: i64) {
+pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, summary_interval_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
     summaries.dedup_by(|next, summary| summary.try_merge_next(next, summary_interval_ms));
 }
@@ -111,7 +111,11 @@ pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, summary_interv
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
-pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, summary_interval_ms: i64) {
+pub fn add_push(
+    summaries: &mut Vec<ConsecutivePushesSummary>,
+    push: ConsecutivePushesSummary,
+    summary_interval_ms: i64,
+) {
     if !summaries
         .last_mut()
         .is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, summary_interval_ms))
@@ -121,14 +125,14 @@ pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, summary_int
 }
 
 /// Returns the index of the summary that includes the push at `time_ms`. The summaries must already be sorted and merged.
-pub fn find_summary_index(summaries: &[PushSummary], time_ms: i64) -> usize {
+pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) -> usize {
     summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
-/// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each [`PushSummary`],
+/// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each [`ConsecutivePushesSummary`],
 /// which covers consecutive pushes of the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupSumsByPushSummary {
+pub struct SampleSumsForGroupByValues {
     /// The values of the group-by labels.
     pub group: GroupByValues,
     /// Pairs `(index of a push summary, sum)`, sorted by index. A push summary covers consecutive pushes of the process. The sum adds up
@@ -137,9 +141,9 @@ pub struct GroupSumsByPushSummary {
     pub sums: Vec<(u32, i64)>,
 }
 
-impl GroupSumsByPushSummary {
+impl SampleSumsForGroupByValues {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn sort_and_combine(sums: &mut Vec<(u32, i64)>) {
+    pub fn sort_and_add_up_by_summary_index(sums: &mut Vec<(u32, i64)>) {
         sums.sort_by_key(|(summary, _)| *summary);
         sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -153,16 +157,16 @@ impl GroupSumsByPushSummary {
 
 /// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProcessPushCoverage {
+pub struct ProcessPushTimesAndSums {
     /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels_of`].
     pub labels: Labels,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
-    pub summaries: Vec<PushSummary>,
+    pub summaries: Vec<ConsecutivePushesSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
-    pub groups: Vec<GroupSumsByPushSummary>,
+    pub groups: Vec<SampleSumsForGroupByValues>,
 }
 
-impl ProcessPushCoverage {
+impl ProcessPushTimesAndSums {
     fn count_points(&self) -> usize {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
@@ -172,27 +176,30 @@ impl ProcessPushCoverage {
         merge_adjacent_summaries(&mut summaries, cell_ms);
         self.renumber(&summaries);
         other.renumber(&summaries);
-        let by_group = |left: &GroupSumsByPushSummary, right: &GroupSumsByPushSummary| left.group.cmp(&right.group);
+        let by_group =
+            |left: &SampleSumsForGroupByValues, right: &SampleSumsForGroupByValues| left.group.cmp(&right.group);
         self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| GroupSumsByPushSummary::sort_and_combine(&mut group.sums));
+        self.groups
+            .iter_mut()
+            .for_each(|group| SampleSumsForGroupByValues::sort_and_add_up_by_summary_index(&mut group.sums));
         self.summaries = summaries;
     }
 
     /// Updates the indexes by which the sums refer to push summaries. `joined` is the new list of summaries, in which neighbours have been
     /// merged.
-    fn renumber(&mut self, joined: &[PushSummary]) {
+    fn renumber(&mut self, joined: &[ConsecutivePushesSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
             *summary = find_summary_index(joined, self.summaries[*summary as usize].first_ms) as u32;
         }
     }
 }
 
-/// The result of a [`PushCoverageQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
+/// The result of a [`PushTimesAndSumsQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PushCoverage {
+pub struct PushTimesAndSums {
     /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is copied from the
     /// query.
     pub cell_ms: i64,
@@ -203,12 +210,12 @@ pub struct PushCoverage {
     /// snapshots if its profile type implies so, or if the client that pushed it declared so.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
-    pub processes: Vec<ProcessPushCoverage>,
+    pub processes: Vec<ProcessPushTimesAndSums>,
 }
 
-impl PushCoverage {
+impl PushTimesAndSums {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
-    pub const POINT_BYTES: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
+    pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
     pub fn new(summary_interval_ms: i64) -> Self {
@@ -231,7 +238,8 @@ impl PushCoverage {
         self.has_states |= partial_result.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
-        let by_labels = |left: &ProcessPushCoverage, right: &ProcessPushCoverage| left.labels.cmp(&right.labels);
+        let by_labels =
+            |left: &ProcessPushTimesAndSums, right: &ProcessPushTimesAndSums| left.labels.cmp(&right.labels);
         self.processes = merge_sorted(processes, partial_result.processes, by_labels, |process, other| {
             process.merge(other, cell_ms);
             true
@@ -241,7 +249,7 @@ impl PushCoverage {
     /// Counts the data points of the result, to compare them with the size limit of a query result. Each process contributes its number of
     /// push summaries or its number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
-        self.processes.iter().map(ProcessPushCoverage::count_points).sum()
+        self.processes.iter().map(ProcessPushTimesAndSums::count_points).sum()
     }
 }
 
@@ -254,15 +262,18 @@ mod tests {
     const CELL_MS: i64 = 600_000;
 
     /// Builds the coverage of one process from pushes given as `(time in seconds, duration in seconds, group, value)`.
-    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> PushCoverage {
-        let mut all = PushCoverage::new(CELL_MS);
+    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> PushTimesAndSums {
+        let mut all = PushTimesAndSums::new(CELL_MS);
         for &(time, duration, group, value) in pushes {
-            let process = ProcessPushCoverage {
+            let process = ProcessPushTimesAndSums {
                 labels: Labels::default(),
-                summaries: vec![PushSummary::from_push(time * 1000, duration * 1_000_000_000)],
-                groups: vec![GroupSumsByPushSummary { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
+                summaries: vec![ConsecutivePushesSummary::from_push(time * 1000, duration * 1_000_000_000)],
+                groups: vec![SampleSumsForGroupByValues {
+                    group: vec![Some(group.to_string())],
+                    sums: vec![(0, value)],
+                }],
             };
-            all.merge(PushCoverage { processes: vec![process], ..PushCoverage::new(CELL_MS) });
+            all.merge(PushTimesAndSums { processes: vec![process], ..PushTimesAndSums::new(CELL_MS) });
         }
         all
     }
@@ -284,7 +295,7 @@ mod tests {
         ) {
             let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();
             sorted.sort_unstable();
-            let mut merged = PushCoverage::new(CELL_MS);
+            let mut merged = PushTimesAndSums::new(CELL_MS);
             for source in 0..3 {
                 merged.merge(coverage(&pushes.iter().filter(|it| it.1 == source).map(|it| it.0).collect::<Vec<_>>()));
             }

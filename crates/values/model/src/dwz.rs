@@ -28,7 +28,7 @@ impl DwzSupplementLink {
 }
 
 /// Returns the id by which other files refer to a supplementary file.
-pub fn supplement_id(debug_sup_section: Option<&[u8]>, build_id: Option<&[u8]>) -> Option<String> {
+pub fn dwz_supplement_file_id(debug_sup_section: Option<&[u8]>, build_id: Option<&[u8]>) -> Option<String> {
     let own = debug_sup_section.and_then(read_debug_sup).filter(|(is_supplement, _)| *is_supplement);
     own.map(|(_, link)| link.id).or_else(|| build_id.map(hex::encode))
 }
@@ -47,14 +47,14 @@ fn split_text(bytes: &[u8]) -> Option<(String, &[u8])> {
 }
 
 /// Appends a supplementary file to an ELF file. ELF readers ignore trailing bytes, so servers of earlier releases accept the upload too.
-pub fn attach_supplement(file: &mut Vec<u8>, supplement: &[u8]) {
+pub fn append_dwz_supplement_file(file: &mut Vec<u8>, supplement: &[u8]) {
     file.extend_from_slice(supplement);
     file.extend_from_slice(&(supplement.len() as u64).to_le_bytes());
     file.extend_from_slice(MARK);
 }
 
 /// Returns the supplementary file at the end of an upload, if it has one.
-pub fn attached_supplement(upload: &[u8]) -> Option<&[u8]> {
+pub fn find_appended_dwz_supplement_file(upload: &[u8]) -> Option<&[u8]> {
     let (rest, length) = upload.strip_suffix(MARK)?.split_last_chunk::<8>()?;
     rest.get(rest.len().checked_sub(usize::try_from(u64::from_le_bytes(*length)).ok()?)?..)
 }
@@ -73,15 +73,15 @@ mod tests {
         assert_eq!(link(".debug_sup", b"\x05\0\0../a.debug\0\x02\x1f\0"), expected);
         assert_eq!(link(".debug_sup", b"\x05\0\0../a.debug\0\x03\x1f\0"), None);
         assert_eq!(link(".debug_sup", b"\x05\0\x01\0\x02\x1f\0"), None);
-        assert_eq!(supplement_id(Some(b"\x05\0\x01\0\x02\x1f\0"), None).as_deref(), Some("1f00"));
+        assert_eq!(dwz_supplement_file_id(Some(b"\x05\0\x01\0\x02\x1f\0"), None).as_deref(), Some("1f00"));
     }
 
     #[test]
     fn a_supplement_is_found_behind_its_file() {
         let mut upload = b"program".to_vec();
-        assert_eq!(attached_supplement(&upload), None);
-        attach_supplement(&mut upload, b"names");
-        assert_eq!(attached_supplement(&upload), Some(&b"names"[..]));
-        assert_eq!(attached_supplement(&upload[9..]), None);
+        assert_eq!(find_appended_dwz_supplement_file(&upload), None);
+        append_dwz_supplement_file(&mut upload, b"names");
+        assert_eq!(find_appended_dwz_supplement_file(&upload), Some(&b"names"[..]));
+        assert_eq!(find_appended_dwz_supplement_file(&upload[9..]), None);
     }
 }

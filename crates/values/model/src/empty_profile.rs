@@ -10,30 +10,33 @@ use crate::{Labels, LabelsBuilder, label_name};
 
 /// The profile type id of a series, whether or not its profiles are empty.
 pub fn profile_type_of_series(labels: &Labels) -> Option<&str> {
-    labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::EMPTY_PROFILE_TYPE))
+    labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::TYPE_OF_EMPTY_PROFILES))
 }
 
 /// Whether `name` is `__empty__`, `__states__` or `__hourly__`. These hidden labels describe how to interpret the values of a series, and
 /// the API does not return them.
 pub fn is_hidden_label(name: &str) -> bool {
-    matches!(name, label_name::EMPTY_PROFILE_TYPE | label_name::SNAPSHOT_SAMPLE_TYPES | label_name::HOURLY_SUM_WEIGHT)
+    matches!(
+        name,
+        label_name::TYPE_OF_EMPTY_PROFILES | label_name::SNAPSHOT_SAMPLE_TYPES | label_name::HOURLY_SUM_WEIGHT
+    )
 }
 
 /// Whether the series holds empty profiles.
-pub fn is_empty_series(labels: &Labels) -> bool {
-    labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::EMPTY_PROFILE_TYPE).is_some()
+pub fn is_series_of_empty_profiles(labels: &Labels) -> bool {
+    labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::TYPE_OF_EMPTY_PROFILES).is_some()
 }
 
 /// Returns the labels under which the empty profiles of a series are stored: `__profile_type__` is renamed to `__empty__`.
-pub fn to_empty_series_labels(labels: &Labels) -> Labels {
-    rename(labels, label_name::PROFILE_TYPE, label_name::EMPTY_PROFILE_TYPE)
+pub fn labels_for_series_of_empty_profiles(labels: &Labels) -> Labels {
+    rename(labels, label_name::PROFILE_TYPE, label_name::TYPE_OF_EMPTY_PROFILES)
 }
 
 /// For a series of empty profiles, renames the label `__empty__` back to `__profile_type__`. Other series are returned unchanged. Match
 /// selectors against the result.
-pub fn to_regular_series_labels(labels: &Labels) -> Labels {
-    if is_empty_series(labels) {
-        rename(labels, label_name::EMPTY_PROFILE_TYPE, label_name::PROFILE_TYPE)
+pub fn restore_profile_type_label(labels: &Labels) -> Labels {
+    if is_series_of_empty_profiles(labels) {
+        rename(labels, label_name::TYPE_OF_EMPTY_PROFILES, label_name::PROFILE_TYPE)
     } else {
         labels.clone()
     }
@@ -55,11 +58,11 @@ mod tests {
     fn a_marked_series_keeps_its_type_where_no_selector_of_types_finds_it() {
         let id = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
         let busy = Labels::from_pairs([(label_name::PROFILE_TYPE, id), ("pod", "a")]);
-        let idle = to_empty_series_labels(&busy);
+        let idle = labels_for_series_of_empty_profiles(&busy);
         assert_eq!(idle.to_string(), format!(r#"{{__empty__="{id}", pod="a"}}"#));
         assert_eq!((profile_type_of_series(&busy), profile_type_of_series(&idle)), (Some(id), Some(id)));
-        assert_eq!((is_empty_series(&busy), is_empty_series(&idle)), (false, true));
-        assert_eq!((to_regular_series_labels(&busy), to_regular_series_labels(&idle)), (busy.clone(), busy));
+        assert_eq!((is_series_of_empty_profiles(&busy), is_series_of_empty_profiles(&idle)), (false, true));
+        assert_eq!((restore_profile_type_label(&busy), restore_profile_type_label(&idle)), (busy.clone(), busy));
         assert_eq!(idle.filtered(|label| !is_hidden_label(&label.name)).to_string(), r#"{pod="a"}"#);
     }
 }

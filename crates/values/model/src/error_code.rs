@@ -122,7 +122,7 @@ impl StatusError {
     }
 
     /// Converts any error that has an error code, and appends the messages of its source errors.
-    pub fn from_coded<E: HasErrorCode + std::error::Error>(error: &E) -> Self {
+    pub fn from_error_with_code<E: HasErrorCode + std::error::Error>(error: &E) -> Self {
         let mut message = error.to_string();
         let mut source = error.source();
         while let Some(cause) = source {

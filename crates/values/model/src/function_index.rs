@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::TimestampNs;
 use crate::function_series::FunctionRegex;
-use crate::selection::Selection;
+use crate::selection::ProfileSelectionCriteria;
 
 /// Maximum number of (function, service) pairs in one result.
 pub const FUNCTION_OCCURRENCES_MAX: usize = 100_000;
@@ -19,7 +19,7 @@ const FILES_MAX: usize = 8;
 #[derive(Clone, Debug)]
 pub struct FunctionSearchQuery {
     /// The series and time range to search.
-    pub selection: Selection,
+    pub selection: ProfileSelectionCriteria,
     /// The pattern that function names must match.
     pub functions: FunctionRegex,
     /// Maximum number of functions to return. The first ones by name are kept.
@@ -99,7 +99,7 @@ impl FunctionSearchResult {
 
     /// Whether the search result would keep a function with this name. A full result keeps only the alphabetically first names. If the name
     /// would be dropped, this also sets the field `more`, which reports that the result is truncated.
-    pub fn check_room_for(&mut self, name: &str) -> bool {
+    pub fn accepts_name_or_marks_truncated(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
         self.more |= is_beyond;
@@ -108,7 +108,7 @@ impl FunctionSearchResult {
 
     /// Records that a function occurs in a service. If the search result is then too large, the alphabetically last names are removed.
     pub fn add(&mut self, name: &str, service: &str, occurrence: FunctionOccurrence) {
-        if !self.check_room_for(name) {
+        if !self.accepts_name_or_marks_truncated(name) {
             return;
         }
         let places = self.functions.entry(name.to_owned()).or_default();

@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use crate::function_regex::FunctionRegex;
-use crate::selection::{SampleFilter, Selection, last_point};
+use crate::selection::{ProfileSelectionCriteria, SampleFilter, last_point};
 use crate::sorted::merge_sorted;
 use crate::{TimeRange, TimestampMs};
 
@@ -51,7 +51,7 @@ impl FunctionSelector {
 pub struct FunctionSeriesQuery {
     /// The profiles to read. `selection.range` is the requested time range. The first time bucket ends at the start of that range, so the
     /// query also reads the `step_ms` milliseconds before the range.
-    pub selection: Selection,
+    pub selection: ProfileSelectionCriteria,
     /// The samples to count.
     pub filter: SampleFilter,
     /// The functions that get their own series. The overall totals also include the functions that are not selected.
@@ -71,7 +71,7 @@ impl FunctionSeriesQuery {
 
     /// Returns a query that reads the same profiles as this one, but sums them into a single time bucket.
     #[must_use]
-    pub fn with_single_bucket(&self) -> Self {
+    pub fn with_single_time_bucket(&self) -> Self {
         let last = self.last_point_time();
         let length = last.0.saturating_sub(self.selection.range.start().0);
         self.over(last, last, length.saturating_add(self.step_ms))
@@ -132,7 +132,7 @@ impl FunctionSeriesQuery {
 
     fn over(&self, start: TimestampMs, end: TimestampMs, step_ms: i64) -> Self {
         let range = TimeRange::new(start, end).unwrap_or(self.selection.range);
-        Self { selection: Selection { range, ..self.selection.clone() }, step_ms, ..self.clone() }
+        Self { selection: ProfileSelectionCriteria { range, ..self.selection.clone() }, step_ms, ..self.clone() }
     }
 }
 
@@ -140,7 +140,7 @@ impl FunctionSeriesQuery {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "FunctionValue")]
-pub enum FunctionValue {
+pub enum SelfOrTotalValue {
     /// Samples whose innermost frame is the function.
     #[default]
     #[serde(rename = "self")]
@@ -149,7 +149,7 @@ pub enum FunctionValue {
     Total,
 }
 
-impl FunctionValue {
+impl SelfOrTotalValue {
     /// Parses `self` or `total`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
@@ -181,7 +181,7 @@ pub struct FunctionPoint {
 
 /// The values over time of one function, for one combination of group-by label values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PartialFunctionSeries {
+pub struct TimeSeriesOfFunction {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// The function's name.
@@ -192,7 +192,7 @@ pub struct PartialFunctionSeries {
 
 /// The sum over all functions in one time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TotalPoint {
+pub struct AllFunctionsTotalPoint {
     /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// Sum of all positive samples that pass the filter and whose stack has a named frame.
@@ -202,26 +202,26 @@ pub struct TotalPoint {
 /// A time series of the sum over all functions, for one combination of group-by label values. Divide a function's value by this sum to get
 /// the function's share.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FunctionTotals {
+pub struct AllFunctionsTotalSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// Points in ascending order, never empty.
-    pub points: Vec<TotalPoint>,
+    pub points: Vec<AllFunctionsTotalPoint>,
 }
 
 /// The result of a [`FunctionSeriesQuery`] for some or all of the stored profiles. Nothing in it is rounded or truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FunctionSeries {
+pub struct FunctionSeriesResult {
     /// The series of each function, sorted by group and then by function name.
-    pub functions: Vec<PartialFunctionSeries>,
+    pub functions: Vec<TimeSeriesOfFunction>,
     /// The totals of each group, sorted by group.
-    pub totals: Vec<FunctionTotals>,
+    pub totals: Vec<AllFunctionsTotalSeries>,
 }
 
-impl FunctionSeries {
+impl FunctionSeriesResult {
     /// Merges another partial result. The order of the parts does not matter.
     pub fn merge(&mut self, part: Self) {
-        let of = |series: &PartialFunctionSeries, other: &PartialFunctionSeries| {
+        let of = |series: &TimeSeriesOfFunction, other: &TimeSeriesOfFunction| {
             (&series.group, &series.function).cmp(&(&other.group, &other.function))
         };
         self.functions = merge_sorted(std::mem::take(&mut self.functions), part.functions, of, |series, other| {
@@ -232,7 +232,7 @@ impl FunctionSeries {
             });
             !series.points.is_empty()
         });
-        let of = |totals: &FunctionTotals, other: &FunctionTotals| totals.group.cmp(&other.group);
+        let of = |totals: &AllFunctionsTotalSeries, other: &AllFunctionsTotalSeries| totals.group.cmp(&other.group);
         self.totals = merge_sorted(std::mem::take(&mut self.totals), part.totals, of, |totals, other| {
             totals.points = merge_sorted(std::mem::take(&mut totals.points), other.points, by_time, |point, other| {
                 point.value = point.value.wrapping_add(other.value);
@@ -260,7 +260,7 @@ impl Timestamped for FunctionPoint {
     }
 }
 
-impl Timestamped for TotalPoint {
+impl Timestamped for AllFunctionsTotalPoint {
     fn timestamp(&self) -> TimestampMs {
         self.timestamp
     }
@@ -280,8 +280,8 @@ mod tests {
         group.iter().map(|value| value.as_deref().unwrap_or("-")).collect()
     }
 
-    fn text(series: &FunctionSeries) -> String {
-        let of_function = |series: &PartialFunctionSeries| {
+    fn text(series: &FunctionSeriesResult) -> String {
+        let of_function = |series: &TimeSeriesOfFunction| {
             let point = |point: &FunctionPoint| format!(" {}={}/{}", point.timestamp, point.self_value, point.total);
             format!(
                 "{}/{}{}",
@@ -290,8 +290,8 @@ mod tests {
                 series.points.iter().map(point).collect::<String>()
             )
         };
-        let of_totals = |totals: &FunctionTotals| {
-            let point = |point: &TotalPoint| format!(" {}={}", point.timestamp, point.value);
+        let of_totals = |totals: &AllFunctionsTotalSeries| {
+            let point = |point: &AllFunctionsTotalPoint| format!(" {}={}", point.timestamp, point.value);
             format!("{}{}", name(&totals.group), totals.points.iter().map(point).collect::<String>())
         };
         let lines = series.functions.iter().map(of_function).chain(series.totals.iter().map(of_totals));
@@ -301,9 +301,9 @@ mod tests {
     /// A test series: its group, its function, and its points as `(time, self value, total)`.
     type Function<'a> = (&'a str, &'a str, &'a [(i64, i64, i64)]);
 
-    fn part(functions: &[Function<'_>], totals: &[(&str, &[(i64, i64)])]) -> FunctionSeries {
+    fn part(functions: &[Function<'_>], totals: &[(&str, &[(i64, i64)])]) -> FunctionSeriesResult {
         let group = |name: &str| vec![(name != "-").then(|| name.to_owned())];
-        let function = |(name, function, points): &Function<'_>| PartialFunctionSeries {
+        let function = |(name, function, points): &Function<'_>| TimeSeriesOfFunction {
             group: group(name),
             function: (*function).to_owned(),
             points: points
@@ -311,18 +311,21 @@ mod tests {
                 .map(|&(at, self_value, total)| FunctionPoint { timestamp: TimestampMs(at), self_value, total })
                 .collect(),
         };
-        let total = |(name, points): &(&str, &[(i64, i64)])| FunctionTotals {
+        let total = |(name, points): &(&str, &[(i64, i64)])| AllFunctionsTotalSeries {
             group: group(name),
-            points: points.iter().map(|&(at, value)| TotalPoint { timestamp: TimestampMs(at), value }).collect(),
+            points: points
+                .iter()
+                .map(|&(at, value)| AllFunctionsTotalPoint { timestamp: TimestampMs(at), value })
+                .collect(),
         };
-        FunctionSeries {
+        FunctionSeriesResult {
             functions: functions.iter().map(function).collect(),
             totals: totals.iter().map(total).collect(),
         }
     }
 
-    fn merged(parts: impl IntoIterator<Item = FunctionSeries>) -> FunctionSeries {
-        parts.into_iter().fold(FunctionSeries::default(), |mut all, part| {
+    fn merged(parts: impl IntoIterator<Item = FunctionSeriesResult>) -> FunctionSeriesResult {
+        parts.into_iter().fold(FunctionSeriesResult::default(), |mut all, part| {
             all.merge(part);
             all
         })
@@ -351,19 +354,23 @@ mod tests {
     fn grids_of_the_same_question() {
         let range = |start, end| TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
         let query = |start, end, step_ms| FunctionSeriesQuery {
-            selection: Selection { profile_type: None, selector: Selector::all(), range: range(start, end) },
+            selection: ProfileSelectionCriteria {
+                profile_type: None,
+                selector: Selector::all(),
+                range: range(start, end),
+            },
             filter: SampleFilter::default(),
             functions: FunctionSelector::All,
             group_by: Vec::new(),
             step_ms,
         };
         let text = |query: FunctionSeriesQuery| {
-            let (from, to) = PartialQuery::FunctionSeries(query.clone()).row_time_range();
+            let (from, to) = PartialQuery::FunctionSeries(query.clone()).time_range_of_profiles_to_read();
             format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
         };
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
-        assert_eq!(text(query(100, 135, 10).with_single_bucket()), "90..130 by 40");
-        assert_eq!(query(100, 135, 10).with_single_bucket().last_point_time(), TimestampMs(130));
+        assert_eq!(text(query(100, 135, 10).with_single_time_bucket()), "90..130 by 40");
+        assert_eq!(query(100, 135, 10).with_single_time_bucket().last_point_time(), TimestampMs(130));
         assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(10)), "105..135 by 10");
         assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(i64::MAX)), "100..135 by 35");
         assert_eq!(text(query(100, 100, 7).with_buckets_inside_range(5)), "99..100 by 1");

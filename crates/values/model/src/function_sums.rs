@@ -10,7 +10,7 @@ use crate::StatusError;
 
 /// A table with the self value and the total of each function. Both sums wrap on overflow. A function whose sums are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FunctionSums {
+pub struct SelfAndTotalByFunction {
     /// All function names, sorted and concatenated.
     text: String,
     /// Where each name ends in `text`.
@@ -18,7 +18,7 @@ pub struct FunctionSums {
     sums: Vec<[i64; 2]>,
 }
 
-impl FunctionSums {
+impl SelfAndTotalByFunction {
     /// Builds a table from rows that another process sent. Fails with `internal` unless the names are strictly ascending.
     pub fn new<'a>(names_with_self_and_total: impl Iterator<Item = (&'a str, [i64; 2])>) -> Result<Self, StatusError> {
         let table = Self::from_sorted(names_with_self_and_total);
@@ -149,10 +149,10 @@ mod tests {
     proptest! {
         #[test]
         fn tables_add_up_by_name(parts in prop::collection::vec(prop::collection::btree_map("[aä]{0,3}", [-1..2_i64, -1..2_i64], 0..9), 0..5)) {
-            let mut all = FunctionSums::default();
+            let mut all = SelfAndTotalByFunction::default();
             let mut model = BTreeMap::<&str, [i64; 2]>::new();
             for part in &parts {
-                all.merge(FunctionSums::new(part.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap());
+                all.merge(SelfAndTotalByFunction::new(part.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap());
                 for (name, sums) in part {
                     let known = model.entry(name).or_default();
                     *known = [known[0] + sums[0], known[1] + sums[1]];
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn names_that_do_not_rise_are_refused() {
         for names in [["b", "a"], ["a", "a"]] {
-            assert!(FunctionSums::new(names.into_iter().map(|name| (name, [1, 1]))).is_err());
+            assert!(SelfAndTotalByFunction::new(names.into_iter().map(|name| (name, [1, 1]))).is_err());
         }
     }
 }

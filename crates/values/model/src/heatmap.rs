@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::selection::Selection;
+use crate::selection::ProfileSelectionCriteria;
 use crate::{Labels, ProfileId, TimestampNs};
 
 /// Maximum number of dots (individual profiles or spans) in one heatmap result.
@@ -26,7 +26,7 @@ pub enum HeatmapDotKind {
 pub struct HeatmapQuery {
     /// The profiles to read. `selection.range` is the requested time range. The first column of the heatmap ends at the start of that
     /// range, so the query also reads the `step_ms` milliseconds before the range.
-    pub selection: Selection,
+    pub selection: ProfileSelectionCriteria,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
     /// The width of one column of the heatmap in milliseconds, at least 1. The first column ends at the start of the time range. A column
@@ -78,7 +78,7 @@ impl HeatmapDot {
 
 /// The profiles or spans of a heatmap that have one combination of group-by label values. They are sorted by key, and no key is repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeatmapDots {
+pub struct HeatmapDotsForGroupByValues {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// The dots of the group. Never empty.
@@ -86,16 +86,18 @@ pub struct HeatmapDots {
 }
 
 /// Merges partial results into one list, sorted by group. The order of the parts does not matter.
-pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDots>>) -> Vec<HeatmapDots> {
+pub fn merge_heatmaps(
+    parts: impl IntoIterator<Item = Vec<HeatmapDotsForGroupByValues>>,
+) -> Vec<HeatmapDotsForGroupByValues> {
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<HeatmapDot>> = BTreeMap::new();
     for part in parts.into_iter().flatten() {
         groups.entry(part.group).or_default().extend(part.dots);
     }
-    groups.into_iter().map(|(group, dots)| HeatmapDots { group, dots: sum_by_key(dots) }).collect()
+    groups.into_iter().map(|(group, dots)| HeatmapDotsForGroupByValues { group, dots: sum_by_key(dots) }).collect()
 }
 
 /// Counts the dots in a heatmap result. Each dot is one profile or span.
-pub fn count_dots(parts: &[HeatmapDots]) -> usize {
+pub fn count_dots(parts: &[HeatmapDotsForGroupByValues]) -> usize {
     parts.iter().map(|part| part.dots.len()).sum()
 }
 
@@ -117,7 +119,7 @@ fn sum_by_key(mut dots: Vec<HeatmapDot>) -> Vec<HeatmapDot> {
 mod tests {
     use super::*;
 
-    fn dots(group: &str, dots: &[(i64, u8, i64, &str)]) -> HeatmapDots {
+    fn dots(group: &str, dots: &[(i64, u8, i64, &str)]) -> HeatmapDotsForGroupByValues {
         let dot = |&(at, id, value, pod): &(i64, u8, i64, &str)| HeatmapDot {
             key: HeatmapDotKey {
                 time: TimestampNs(at),
@@ -128,7 +130,7 @@ mod tests {
             value,
             labels: Labels::from_pairs([("pod", pod), ("zone", "z")]),
         };
-        HeatmapDots { group: vec![Some(group.to_owned())], dots: dots.iter().map(dot).collect() }
+        HeatmapDotsForGroupByValues { group: vec![Some(group.to_owned())], dots: dots.iter().map(dot).collect() }
     }
 
     #[test]

@@ -47,9 +47,9 @@ use LabelMeaning::{
 impl LabelMeaning {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
-    pub const DEPLOYMENT_LOCATION_MEANINGS: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
+    pub const MEANINGS_THAT_LOCATE_DEPLOYMENT: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
     /// The labels by which users identify a process, in order of preference.
-    pub const PROCESS_NAME_MEANINGS: [Self; 3] = [Pod, Instance, Host];
+    pub const MEANINGS_THAT_IDENTIFY_PROCESS: [Self; 3] = [Pod, Instance, Host];
 
     /// The label names with this meaning, in order of preference. A name with dots is also listed in its sanitised form with underscores.
     #[rustfmt::skip]
@@ -81,7 +81,7 @@ impl LabelMeaning {
     }
 
     /// Whether a label has this meaning.
-    pub fn is_meaning_of(self, name: &str) -> bool {
+    pub fn applies_to_label_name(self, name: &str) -> bool {
         self.label_names().contains(&name)
     }
 
@@ -105,7 +105,7 @@ mod tests {
         let filters = [
             &[Version][..],
             &[Region, Cluster, Namespace, Environment, Container],
-            &LabelMeaning::PROCESS_NAME_MEANINGS,
+            &LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS,
         ]
         .concat();
         let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(LabelMeaning::list_label_names(&filters))});

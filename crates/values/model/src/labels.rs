@@ -10,7 +10,7 @@ pub mod label_name {
     /// The service that a profile comes from. Stored data is partitioned by this label.
     pub const SERVICE_NAME: &str = "service_name";
     /// Copy of `service_name`, set by the server.
-    pub const SERVICE_NAME_PRIVATE: &str = "__service_name__";
+    pub const SERVICE_NAME_SERVER_COPY: &str = "__service_name__";
     /// The five-part profile type id, set by the server.
     pub const PROFILE_TYPE: &str = "__profile_type__";
     /// The sample type of a profile, such as `cpu`.
@@ -23,20 +23,20 @@ pub mod label_name {
     pub const PERIOD_UNIT: &str = "__period_unit__";
     /// A client sets this label to `false` to say that its values need no conversion from cumulative values to differences. The label is
     /// never stored.
-    pub const DELTA: &str = "__delta__";
+    pub const DELTA_COMPUTATION_ENABLED: &str = "__delta__";
     /// `true` on profiles that arrived through OTLP.
-    pub const OTEL: &str = "__otel__";
+    pub const RECEIVED_VIA_OTLP: &str = "__otel__";
     /// A label that some clients send as an ordering hint. The server accepts and removes it.
     pub const ORDER_HINT: &str = "__order__";
     /// Session id of an agent.
     pub const SESSION_ID: &str = "__session_id__";
     /// `true` on profiles that a sampling rule dropped, and of which only the totals are stored, without stacks.
-    pub const STRIPPED_BY_SAMPLING: &str = "__sampled__";
+    pub const STACKS_DROPPED_BY_SAMPLING: &str = "__sampled__";
     /// Names the sampling rule under which a profile was kept. A sampling rule stores only a share of the pushed profiles. Clients see the
     /// value as an annotation, not as a label.
     pub const SAMPLING_RULE: &str = "__sampled_by__";
     /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
-    pub const EMPTY_PROFILE_TYPE: &str = "__empty__";
+    pub const TYPE_OF_EMPTY_PROFILES: &str = "__empty__";
     /// Lists the sample types that a client declares to be snapshots, such as memory in use. The names are separated by colons, and `*`
     /// means all types. Hidden from clients.
     pub const SNAPSHOT_SAMPLE_TYPES: &str = "__states__";

@@ -47,7 +47,7 @@ pub mod function_index;
 pub mod heatmap;
 pub mod merge;
 
-pub use answer::AnswerWithExclusions;
+pub use answer::AnswerWithMissingDataList;
 pub use decimal::multiply_decimal;
 pub use error_code::{ErrorCode, HasErrorCode, StatusError};
 pub use integers::{ExactDivisor, common_divisor};
@@ -58,5 +58,5 @@ pub use profile_type::{ProfileType, ProfileTypeError, is_snapshot_series, is_sna
 pub use tenant::{TenantId, TenantIdError};
 pub use time::{
     DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, SECOND_NS, TimeRange, TimeRangeError, TimestampMs, TimestampNs,
-    describe_duration,
+    format_duration_in_words,
 };

@@ -72,12 +72,12 @@ impl TenantLives {
     ///
     /// Use the count as a key for state that is built during startup. The number of all removals is unsuitable for that, because it jumps
     /// when the removals from before the start are loaded.
-    pub fn count_removals(&self, tenant: &TenantId) -> u64 {
+    pub fn count_removals_since_process_start(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
 
-    /// Lists the tenant names with their [number of observed removals](Self::count_removals). Names with a count of 0 are omitted.
-    pub fn list_removal_counts(&self) -> HashMap<TenantId, u64> {
+    /// Lists the tenant names with their [number of observed removals](Self::count_removals_since_process_start). Names with a count of 0 are omitted.
+    pub fn list_removal_counts_since_process_start(&self) -> HashMap<TenantId, u64> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let ended = known.later.iter().filter(|(_, life)| life.endings > 0);
         ended.map(|(tenant, life)| (tenant.clone(), life.endings)).collect()
@@ -94,7 +94,7 @@ impl TenantLives {
 
     /// Records that the tenant removals from before this process started have been loaded. From now on, each change in a tenant name's
     /// number of removals counts as a newly observed removal.
-    pub fn mark_initial_load_done(&self) {
+    pub fn mark_earlier_removals_loaded(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }
 
@@ -113,10 +113,16 @@ mod tests {
         let tenant = TenantId::parse("acme").unwrap();
         assert_eq!(lives.current(&tenant).to_string(), "acme");
         lives.set_life_number(&tenant, 2);
-        lives.mark_initial_load_done();
+        lives.mark_earlier_removals_loaded();
         lives.set_life_number(&tenant, 2);
-        assert_eq!((TenantLife::parse("acme@2"), lives.count_removals(&tenant)), (Some(lives.current(&tenant)), 0));
+        assert_eq!(
+            (TenantLife::parse("acme@2"), lives.count_removals_since_process_start(&tenant)),
+            (Some(lives.current(&tenant)), 0)
+        );
         lives.set_life_number(&tenant, 3);
-        assert_eq!((&*lives.current(&tenant).to_string(), lives.count_removals(&tenant)), ("acme@3", 1));
+        assert_eq!(
+            (&*lives.current(&tenant).to_string(), lives.count_removals_since_process_start(&tenant)),
+            ("acme@3", 1)
+        );
     }
 }

@@ -5,7 +5,7 @@
 //! final result.
 //!
 //! Merging only adds items. A partial result that exceeds a limit is therefore rejected at once, with the error that the final result would
-//! get. The exception is [`FunctionSearchResult`], which can shrink, so [`ResultSizeLimits::check_final`] checks it at the end.
+//! get. The exception is [`FunctionSearchResult`], which can shrink, so [`ResultSizeLimits::check_final_result_size`] checks it at the end.
 
 mod bounds;
 
@@ -15,9 +15,9 @@ pub use self::bounds::ResultSizeLimits;
 use crate::StatusError;
 use crate::function_index::FunctionSearchResult;
 use crate::heatmap::merge_heatmaps;
-use crate::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, TimeSpan};
+use crate::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats, TimeSpan};
 use crate::time_series::add_time_series;
-use crate::top_k::TreeSet;
+use crate::top_k::CallTreeSet;
 
 /// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
 pub trait PprofAccumulator: Default {
@@ -31,7 +31,7 @@ pub trait PprofAccumulator: Default {
 
 /// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
 /// of the sum.
-pub const PPROF_MERGE_MEMORY_FACTOR: usize = 6;
+pub const PPROF_MERGE_MEMORY_PER_ENCODED_BYTE: usize = 6;
 
 /// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` if the result
     /// exceeds a size limit.
-    pub fn add(&mut self, answer: PartialAnswer) -> Result<(), StatusError> {
+    pub fn add(&mut self, answer: PartialResultWithStats) -> Result<(), StatusError> {
         self.stats.merge(answer.stats);
         match (&mut self.result, answer.result) {
             (PartialResult::Strings(all), PartialResult::Strings(part)) => unite(all, part),
@@ -95,7 +95,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
             (PartialResult::FunctionSums(all), part) => all.merge(part.into_function_sums().ok_or_else(mismatch)?),
             _ => return Err(mismatch()),
         }
-        self.bounds.check_partial(&self.result)
+        self.bounds.check_partial_result_size(&self.result)
     }
 
     /// Memory that the merged result uses.
@@ -105,12 +105,14 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Estimates the additional memory that merging these partial results needs. It excludes the memory that the merger and the partial
     /// results already use.
-    pub fn estimate_bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
+    pub fn estimate_bytes_to_add(&self, parts: &[PartialResultWithStats]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let sum = sizes().sum::<usize>();
         let largest = sizes().max().unwrap_or(0);
         match self.result {
-            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PPROF_MERGE_MEMORY_FACTOR,
+            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => {
+                sum * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
+            }
             PartialResult::FunctionSums(_) => sum,
             // The largest partial result is reused as the merged result, so it needs no new memory. Count only half the size of the other
             // partial results. They mostly repeat entries of the largest, and each is freed once it is merged.
@@ -120,27 +122,27 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Whether merging these partial results is cheap enough to do on an I/O thread. That requires at most four small partial results, and
     /// a small result so far. Sets of call trees may be large, if merging the sets only moves their trees.
-    pub fn is_cheap_to_add(&self, parts: &[PartialAnswer]) -> bool {
+    pub fn is_cheap_to_add(&self, parts: &[PartialResultWithStats]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
         if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {
-            return TreeSet::is_append_cheap(&tree_sets, self.bounds.tree_bytes);
+            return CallTreeSet::is_append_cheap(&tree_sets, self.bounds.tree_bytes);
         }
         parts.len() <= PARTS_MAX && results().all(PartialResult::is_cheap_to_merge)
     }
 
     /// Records data that could not be read and is missing from the result.
-    pub fn record_excluded_data(&mut self, description: String) {
+    pub fn record_unreadable_data(&mut self, description: String) {
         self.stats.merge(QueryStats { excluded: vec![description], ..QueryStats::default() });
     }
 
     /// Returns the merged result. It is either the final result of the query, or a partial result that another merger will receive.
-    pub fn finish(self) -> Result<PartialAnswer, StatusError> {
+    pub fn finish(self) -> Result<PartialResultWithStats, StatusError> {
         let result = match self.profiles {
             Some(profiles) => PartialResult::Pprof(profiles.encode()),
             None => self.result,
         };
-        Ok(PartialAnswer { result, stats: self.stats })
+        Ok(PartialResultWithStats { result, stats: self.stats })
     }
 }
 

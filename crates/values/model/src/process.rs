@@ -75,7 +75,7 @@ pub struct ProcessFilter {
 
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
-    pub fn accepted_ranges(&self, series: &Labels) -> &[(i64, i64)] {
+    pub fn accepted_time_ranges_ms(&self, series: &Labels) -> &[(i64, i64)] {
         self.ranges.get(&fingerprint_process(&self.sample_labels.process_labels_of(series))).map_or(&[], Vec::as_slice)
     }
 }
@@ -92,14 +92,14 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
         // Terminate each string with 0xff, which never occurs in UTF-8, so that different label sets give different input.
         hash.update(&[0xff]);
     }
-    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint_part)
+    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant_for_process_fingerprint)
 }
 
 /// Returns the hash of a tenant name, which [`fingerprint_process`] combines with the hash of a process's other labels by XOR.
 ///
 /// Series on ingesters and store-gateways have no tenant label. A querier therefore removes the tenant's hash from each fingerprint before
 /// it sends a process filter to those servers.
-pub fn tenant_fingerprint_part(tenant: &str) -> u64 {
+pub fn hash_tenant_for_process_fingerprint(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }
 

@@ -7,18 +7,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::coverage::{PushCoverage, PushCoverageQuery};
+use crate::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
 use crate::function_index::{FunctionSearchQuery, FunctionSearchResult};
 pub use crate::function_series::{
-    FunctionPoint, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals, PartialFunctionSeries,
+    AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
+    TimeSeriesOfFunction,
 };
-use crate::function_sums::FunctionSums;
-use crate::heatmap::{HeatmapDots, HeatmapQuery};
+use crate::function_sums::SelfAndTotalByFunction;
+use crate::heatmap::{HeatmapDotsForGroupByValues, HeatmapQuery};
 use crate::process::ProcessFilter;
-pub use crate::selection::{SampleFilter, Selection};
+pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
 use crate::stack_filter::StackFilter;
 pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
-use crate::top_k::{LocalTopK, TopKRequest, TreeSet};
+use crate::top_k::{CallTreeSet, HeaviestNodesOfOneServer, HeaviestNodesRequest};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
@@ -36,12 +37,12 @@ pub struct GoPgoOptions {
 #[derive(Clone, Debug)]
 pub enum PartialQuery {
     /// Names of labels on matching series.
-    LabelNames(Selection),
+    LabelNames(ProfileSelectionCriteria),
     /// Requests the values of one label on the matching series. The API method `ProfileTypes` uses this query for the label
     /// `__profile_type__`.
     LabelValues {
         /// The series to search.
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         /// The label's name.
         name: String,
     },
@@ -49,14 +50,14 @@ pub enum PartialQuery {
     /// sets are left out.
     Series {
         /// The series to search.
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         /// Labels to keep; empty keeps all.
         label_names: Vec<String>,
     },
     /// Requests the complete call tree of function names, without truncation.
     Tree {
         /// The profiles to read.
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         /// The samples to count.
         filter: SampleFilter,
     },
@@ -64,16 +65,16 @@ pub enum PartialQuery {
     /// nodes, or its whole tree.
     TreeSet {
         /// The profiles to read.
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         /// The samples to count.
         filter: SampleFilter,
         /// Says which tree nodes a remote server must include in its response.
-        demand: TopKRequest,
+        demand: HeaviestNodesRequest,
     },
     /// Reads the same samples as `Tree`, but returns the self value and the total of each function instead of a tree.
     FunctionSums {
         /// The profiles to read.
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         /// The samples to count.
         filter: SampleFilter,
         /// The functions to list.
@@ -82,19 +83,19 @@ pub enum PartialQuery {
     /// Requests the selected profiles, merged into one pprof profile with one sample type.
     Pprof {
         /// The profiles to read.
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         /// The samples to count. `call_site` is ignored when `go_pgo` is set.
         filter: SampleFilter,
         /// How to trim the stacks for Go's profile-guided optimisation (PGO). `None` leaves them unchanged.
         go_pgo: Option<GoPgoOptions>,
         /// The call paths that the final, truncated result will show. Where a stack continues beyond these paths, the responder may replace
         /// the rest with a placeholder.
-        shown: Option<Arc<LocalTopK>>,
+        shown: Option<Arc<HeaviestNodesOfOneServer>>,
     },
     /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
     /// Requests when each process pushed profiles and how long they lasted, which is needed to compute rates and averages.
-    Coverage(PushCoverageQuery),
+    Coverage(PushTimesAndSumsQuery),
     /// Requests the self value and the total of each selected function over time.
     FunctionSeries(FunctionSeriesQuery),
     /// Requests the functions whose names match a pattern, and the services that run them.
@@ -103,12 +104,12 @@ pub enum PartialQuery {
     Heatmap(HeatmapQuery),
     /// Requests the times of the first and the last selected profile. The responding server may apply the selection only approximately, if
     /// that is cheaper.
-    TimeSpan(Selection),
+    TimeSpan(ProfileSelectionCriteria),
 }
 
 impl PartialQuery {
     /// Returns the profile type, label selector and time range that the query selects. Every kind of query has them.
-    pub fn selection(&self) -> &Selection {
+    pub fn selection(&self) -> &ProfileSelectionCriteria {
         match self {
             Self::LabelNames(selection)
             | Self::LabelValues { selection, .. }
@@ -127,7 +128,7 @@ impl PartialQuery {
     }
 
     /// Returns a mutable reference to the query's [selection](Self::selection).
-    pub fn selection_mut(&mut self) -> &mut Selection {
+    pub fn selection_mut(&mut self) -> &mut ProfileSelectionCriteria {
         match self {
             Self::LabelNames(selection)
             | Self::LabelValues { selection, .. }
@@ -172,9 +173,9 @@ impl PartialQuery {
     }
 
     /// Lowers the size limit up to which a remote server may send its complete call trees, instead of only their heaviest nodes.
-    /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `TreeSet` are unchanged.
-    pub fn limit_complete_tree_bytes(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
-        if let Self::TreeSet { demand: TopKRequest { whole: Some(whole), .. }, .. } = self {
+    /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `CallTreeSet` are unchanged.
+    pub fn lower_size_limit_for_complete_trees(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
+        if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
         }
     }
@@ -194,16 +195,16 @@ impl PartialQuery {
     /// In time series and heatmaps, the first bucket ends at the requested start, so they also read one bucket before it
     /// (docs/compatibility/query.md#time-series). Code that skips blocks or profiles by time must therefore use this range, not the
     /// selection's.
-    pub fn row_time_range(&self) -> (TimestampNs, TimestampNs) {
+    pub fn time_range_of_profiles_to_read(&self) -> (TimestampNs, TimestampNs) {
         match self {
             Self::TimeSeries(query) => {
                 let start = query.selection.range.start().0.saturating_sub(query.step_ms);
-                (TimestampMs(start).to_ns(), query.last_point_time().last_ns())
+                (TimestampMs(start).to_ns(), query.last_point_time().last_ns_of_millisecond())
             }
             Self::FunctionSeries(query) => {
                 let start = TimestampMs(query.selection.range.start().0.saturating_sub(query.step_ms));
                 let from = start.to_ns();
-                let to = query.last_point_time().last_ns();
+                let to = query.last_point_time().last_ns_of_millisecond();
                 query.filter.within.map_or((from, to), |within| (from.max(within.start_ns()), to.min(within.end_ns())))
             }
             Self::Heatmap(query) => {
@@ -243,52 +244,52 @@ pub enum PartialResult {
     LabelSets(BTreeSet<Labels>),
     /// The result of `Tree`.
     Tree(Tree),
-    /// The result of a `TreeSet` query as complete, unmerged trees. They come from this process, or from another process that sent all
+    /// The result of a `CallTreeSet` query as complete, unmerged trees. They come from this process, or from another process that sent all
     /// nodes.
-    TreeSet(Box<TreeSet>),
-    /// The result of `TreeSet` from another process that sent only its heaviest nodes.
-    LocalTopK(LocalTopK),
-    /// The result of `FunctionSums`.
-    FunctionSums(FunctionSums),
+    TreeSet(Box<CallTreeSet>),
+    /// The result of `CallTreeSet` from another process that sent only its heaviest nodes.
+    LocalTopK(HeaviestNodesOfOneServer),
+    /// The result of `SelfAndTotalByFunction`.
+    FunctionSums(SelfAndTotalByFunction),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
     Pprof(Vec<u8>),
     /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
-    /// The result of `PushCoverage`.
-    Coverage(PushCoverage),
-    /// The result of `FunctionSeries`.
-    FunctionSeries(FunctionSeries),
+    /// The result of `PushTimesAndSums`.
+    Coverage(PushTimesAndSums),
+    /// The result of `FunctionSeriesResult`.
+    FunctionSeries(FunctionSeriesResult),
     /// The result of `Functions`.
     Functions(FunctionSearchResult),
     /// The result of `Heatmap`, sorted by group.
-    Heatmap(Vec<HeatmapDots>),
+    Heatmap(Vec<HeatmapDotsForGroupByValues>),
     /// The result of `TimeSpan`. `None` if there are no profiles.
     TimeSpan(Option<TimeSpan>),
 }
 
 impl PartialResult {
-    /// Converts the result of a `TreeSet` query to a set of unmerged trees, whichever variant the responder chose. Returns `None` for the
+    /// Converts the result of a `CallTreeSet` query to a set of unmerged trees, whichever variant the responder chose. Returns `None` for the
     /// result of another kind of query.
-    pub fn into_tree_set(self) -> Option<TreeSet> {
-        let mut tree_set = TreeSet::default();
+    pub fn into_tree_set(self) -> Option<CallTreeSet> {
+        let mut tree_set = CallTreeSet::default();
         match self {
             Self::TreeSet(own) => tree_set = *own,
             Self::LocalTopK(top) => tree_set.add((&top).into()),
-            Self::Tree(tree) => tree_set.add_merged(tree),
+            Self::Tree(tree) => tree_set.add_already_merged_tree(tree),
             _ => return None,
         }
         Some(tree_set)
     }
 
-    /// Returns the answer to a `FunctionSums` query, or `None` for another kind of result.
-    pub fn into_function_sums(self) -> Option<FunctionSums> {
+    /// Returns the answer to a `SelfAndTotalByFunction` query, or `None` for another kind of result.
+    pub fn into_function_sums(self) -> Option<SelfAndTotalByFunction> {
         match self {
             Self::FunctionSums(sums) => Some(sums),
             _ => None,
         }
     }
 
-    pub(crate) fn as_tree_set(&self) -> Option<&TreeSet> {
+    pub(crate) fn as_tree_set(&self) -> Option<&CallTreeSet> {
         if let Self::TreeSet(tree_set) = self { Some(tree_set) } else { None }
     }
 
@@ -332,7 +333,8 @@ impl PartialResult {
             Self::Functions(index) => index.count_occurrences() * LABELS_BYTES,
             Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
             Self::Coverage(coverage) => {
-                coverage.processes.len() * LABELS_BYTES + coverage.count_points() * PushCoverage::POINT_BYTES
+                coverage.processes.len() * LABELS_BYTES
+                    + coverage.count_points() * PushTimesAndSums::BYTES_PER_DATA_POINT
             }
             Self::TimeSpan(_) => 0,
         }
@@ -344,14 +346,14 @@ impl PartialResult {
             PartialQuery::LabelNames(_) | PartialQuery::LabelValues { .. } => Self::Strings(BTreeSet::new()),
             PartialQuery::Series { .. } => Self::LabelSets(BTreeSet::new()),
             PartialQuery::Tree { .. } => Self::Tree(Tree::default()),
-            PartialQuery::TreeSet { demand, .. } => Self::TreeSet(Box::new(TreeSet::new(demand.clone()))),
-            PartialQuery::FunctionSums { .. } => Self::FunctionSums(FunctionSums::default()),
+            PartialQuery::TreeSet { demand, .. } => Self::TreeSet(Box::new(CallTreeSet::new(demand.clone()))),
+            PartialQuery::FunctionSums { .. } => Self::FunctionSums(SelfAndTotalByFunction::default()),
             PartialQuery::Pprof { .. } => Self::Pprof(Vec::new()),
             PartialQuery::TimeSeries(_) => Self::TimeSeries(Vec::new()),
-            PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeries::default()),
+            PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeriesResult::default()),
             PartialQuery::Functions(query) => Self::Functions(FunctionSearchResult::new(query.limit)),
             PartialQuery::Heatmap(_) => Self::Heatmap(Vec::new()),
-            PartialQuery::Coverage(query) => Self::Coverage(PushCoverage::new(query.cell_ms)),
+            PartialQuery::Coverage(query) => Self::Coverage(PushTimesAndSums::new(query.cell_ms)),
             PartialQuery::TimeSpan(_) => Self::TimeSpan(None),
         }
     }
@@ -386,7 +388,7 @@ pub struct QueryStats {
 
 /// A partial result with its statistics.
 #[derive(Clone, Debug)]
-pub struct PartialAnswer {
+pub struct PartialResultWithStats {
     /// The partial result.
     pub result: PartialResult,
     /// What the result cost, and which data it lacks.

@@ -24,7 +24,7 @@ const STATIC_RULES_MAX: usize = 1000;
 /// prefix.
 const STATIC_ID: &str = "static-";
 
-/// The label name of a pseudo-matcher that chooses what a recording rule records, such as a sum or an average. See [`RecordedAggregation`].
+/// The label name of a pseudo-matcher that chooses what a recording rule records, such as a sum or an average. See [`RecordingRuleAggregation`].
 ///
 /// The choice is a matcher and not a field, because older releases and existing clients preserve matchers when they rewrite a rule. An
 /// older release treats it as an ordinary matcher, which selects no series. The rule then records nothing, instead of wrongly recording a
@@ -69,12 +69,12 @@ pub struct RecordingRuleQuery {
     /// and an average.
     pub selector: Selector,
     /// Whether the rule records a sum or an average for each evaluation interval.
-    pub value: RecordedAggregation,
+    pub value: RecordingRuleAggregation,
 }
 
 /// How a recording rule combines the profiles of one evaluation interval into a value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum RecordedAggregation {
+pub enum RecordingRuleAggregation {
     /// The sum of all profiles.
     #[default]
     Sum,
@@ -84,7 +84,7 @@ pub enum RecordedAggregation {
     Together,
 }
 
-impl RecordedAggregation {
+impl RecordingRuleAggregation {
     /// Reads the `__record__` matcher of a rule, which chooses between a sum and an average.
     fn parse(matchers: &[Matcher], profile_type: &ProfileType) -> Result<Self, RecordingRuleError> {
         let mut choices = matchers.iter().filter(|matcher| matcher.name() == RECORD).map(|one| (one.op(), one.value()));
@@ -102,14 +102,14 @@ impl RecordedAggregation {
         // CPU time. A client can declare any other type to be a snapshot, and that declaration is seen only when the rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_snapshot_type(&profile_type.to_string()) {
-            return Err(Self::cannot_average_error(profile_type));
+            return Err(Self::error_for_type_that_cannot_be_averaged(profile_type));
         }
         Ok(value)
     }
 
     /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time. Only snapshots, such as
     /// memory in use, can be averaged.
-    pub fn cannot_average_error(profile_type: &ProfileType) -> RecordingRuleError {
+    pub fn error_for_type_that_cannot_be_averaged(profile_type: &ProfileType) -> RecordingRuleError {
         invalid(format!(
             "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
              use: remove the matcher on {RECORD}"
@@ -148,7 +148,7 @@ impl RecordingRuleSpec {
             )));
         }
         for (name, value) in &self.external_labels {
-            if !is_label_name(name) || name.len() > LABEL_NAME_BYTES_MAX || name == label_name::NAME {
+            if !is_valid_prometheus_label_name(name) || name.len() > LABEL_NAME_BYTES_MAX || name == label_name::NAME {
                 return Err(invalid(format!("external label {:?} is not a valid label name", truncate(name))));
             }
             if value.is_empty() || value.len() > LABEL_VALUE_BYTES_MAX {
@@ -211,7 +211,7 @@ impl RecordingRuleSpec {
             return Err(invalid(format!("the matchers must name exactly one profile type, for example {example}")));
         };
         let profile_type = ProfileType::parse(found.value()).map_err(|error| invalid(error.to_string()))?;
-        let value = RecordedAggregation::parse(all.matchers(), &profile_type)?;
+        let value = RecordingRuleAggregation::parse(all.matchers(), &profile_type)?;
         let rest = all.matchers().iter().filter(|matcher| !is_type(matcher) && matcher.name() != RECORD);
         Ok(RecordingRuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
     }
@@ -237,7 +237,7 @@ fn is_metric_name(name: &str) -> bool {
 }
 
 /// Whether every version of Prometheus accepts this label name.
-pub fn is_label_name(name: &str) -> bool {
+pub fn is_valid_prometheus_label_name(name: &str) -> bool {
     is_plain(name, |char| char == '_')
 }
 
@@ -365,10 +365,10 @@ mod tests {
             assert_eq!(query.selector.to_string(), r#"{pod="a"}"#);
             Ok::<_, String>(query.value)
         };
-        assert_eq!(query("inuse_space", ""), Ok(RecordedAggregation::Sum));
-        assert_eq!(query("alloc_space", r#",__record__="sum""#), Ok(RecordedAggregation::Sum));
-        assert_eq!(query("inuse_space", r#",__record__="average""#), Ok(RecordedAggregation::Average));
-        assert_eq!(query("declared", r#",__record__="together""#), Ok(RecordedAggregation::Together));
+        assert_eq!(query("inuse_space", ""), Ok(RecordingRuleAggregation::Sum));
+        assert_eq!(query("alloc_space", r#",__record__="sum""#), Ok(RecordingRuleAggregation::Sum));
+        assert_eq!(query("inuse_space", r#",__record__="average""#), Ok(RecordingRuleAggregation::Average));
+        assert_eq!(query("declared", r#",__record__="together""#), Ok(RecordingRuleAggregation::Together));
         assert!(query("alloc_space", r#",__record__="average""#).unwrap_err().contains("is an amount"));
         for bad in [r#",__record__="mean""#, r#",__record__=~"average""#, r#",__record__="sum",__record__="average""#] {
             assert!(query("inuse_space", bad).unwrap_err().contains("one matcher on __record__"), "{bad}");

@@ -131,7 +131,7 @@ impl RelabelRules {
     }
 
     /// Applies the rules in order, and returns false if the series is dropped. Unless there are no rules, the labels end up sorted by name.
-    pub fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
+    pub fn relabel_and_report_if_kept(&self, labels: &mut Vec<(String, String)>) -> bool {
         if self.is_empty() {
             return true;
         }
@@ -255,7 +255,7 @@ mod tests {
         let pair = |pair: &str| pair.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).unwrap();
         let mut labels: Vec<(String, String)> = labels.split_whitespace().map(pair).collect();
         let text = format!("{config:?}");
-        let kept = RelabelRules::new([config]).unwrap().apply(&mut labels);
+        let kept = RelabelRules::new([config]).unwrap().relabel_and_report_if_kept(&mut labels);
         let after: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(if kept { after.join(" ") } else { "dropped".to_owned() }, expected, "{text}");
     }
@@ -317,9 +317,9 @@ mod tests {
             rule.replacement = "x$1".to_owned();
         });
         let mut labels = vec![("a".to_owned(), "1".to_owned())];
-        assert!(RelabelRules::new([write.clone(), keep.clone()]).unwrap().apply(&mut labels));
+        assert!(RelabelRules::new([write.clone(), keep.clone()]).unwrap().relabel_and_report_if_kept(&mut labels));
         let mut labels = vec![("a".to_owned(), "1".to_owned())];
-        assert!(!RelabelRules::new([keep, write]).unwrap().apply(&mut labels));
+        assert!(!RelabelRules::new([keep, write]).unwrap().relabel_and_report_if_kept(&mut labels));
     }
 
     #[test]

@@ -41,7 +41,7 @@ pub struct SeriesRows {
 
 /// The labels and the time range of one series within one block or ingester.
 #[derive(Clone, Debug)]
-pub struct SeriesEntry {
+pub struct SeriesLabelsAndTimeRange {
     /// All labels of the series, including those that name its sample type and unit.
     pub labels: Labels,
     /// Time of the earliest profile.
@@ -52,7 +52,7 @@ pub struct SeriesEntry {
 
 /// Selects which optional sample columns to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SampleColumns {
+pub struct OptionalSampleColumnsToRead {
     /// Whether to read the span id of each sample.
     pub spans: bool,
     /// Whether to read the trace id of each sample.

@@ -10,7 +10,7 @@ use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
 
 /// Selects profiles by type, labels and time.
 #[derive(Clone, Debug)]
-pub struct Selection {
+pub struct ProfileSelectionCriteria {
     /// If set, selects only the series of this profile type. Queries that need no profile type, such as label queries, may leave it `None`.
     pub profile_type: Option<ProfileType>,
     /// Restricts series by labels.
@@ -33,7 +33,7 @@ pub struct SampleFilter {
     /// Keeps only the stacks whose function names, root first, start with exactly this list. Inlined frames count as frames.
     pub call_site: Vec<String>,
     /// Keeps only the pushes of certain processes at certain times. Older releases silently ignore this filter, so set it only if all
-    /// servers are new enough. A server is new enough if it has answered a `PushCoverageQuery`, which lists the pushes of each process.
+    /// servers are new enough. A server is new enough if it has answered a `PushTimesAndSumsQuery`, which lists the pushes of each process.
     pub processes: Option<Arc<ProcessFilter>>,
     /// Keeps only the profiles in this time range. Only queries for function values over time use this field. They need it because their
     /// first and last time bucket can extend beyond the requested range.

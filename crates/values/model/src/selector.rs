@@ -82,7 +82,7 @@ impl Matcher {
 
     /// Returns a matcher with the same operator and value for another label name.
     #[must_use]
-    pub fn renamed(&self, name: &str) -> Self {
+    pub fn with_label_name(&self, name: &str) -> Self {
         Self { name: name.into(), ..self.clone() }
     }
 
@@ -183,7 +183,7 @@ impl Selector {
 
     /// Whether a series whose label `name` has this value could match the selector. Queries use it to skip all data of a service that
     /// cannot match.
-    pub fn may_match_label(&self, name: &str, value: &str) -> bool {
+    pub fn may_match_series_with_label(&self, name: &str, value: &str) -> bool {
         self.matchers.iter().filter(|matcher| matcher.name() == name).all(|matcher| matcher.matches_value(value))
     }
 }

@@ -7,23 +7,23 @@ use crate::{Labels, ProfileType, label_name};
 /// Returns the label names that a label query requests, if a list of services and their profile types is enough to answer it. That is so if
 /// the query has no matchers and no profile type. In addition, each requested label must be derivable from a service name and a profile
 /// type id.
-pub fn labels_answerable_from_metadata(query: &PartialQuery) -> Option<&[String]> {
-    use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_PRIVATE};
+pub fn requested_labels_if_answerable_from_service_list(query: &PartialQuery) -> Option<&[String]> {
+    use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_SERVER_COPY};
     let (selection, names) = match query {
         PartialQuery::LabelValues { selection, name } => (selection, std::slice::from_ref(name)),
         PartialQuery::Series { selection, label_names } => (selection, label_names.as_slice()),
         _ => return None,
     };
     let is_known = |name: &String| {
-        [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, SAMPLE_TYPE, SAMPLE_UNIT].contains(&name.as_str())
+        [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_SERVER_COPY, SAMPLE_TYPE, SAMPLE_UNIT].contains(&name.as_str())
     };
     let selects_all = selection.profile_type.is_none() && selection.selector.is_empty();
     (selects_all && !names.is_empty() && names.iter().all(is_known)).then_some(names)
 }
 
 /// Derives labels from a service name and a profile type id, and returns those that are listed in `label_names`.
-pub fn derive_labels(service: &str, type_id: &str, label_names: &[String]) -> Labels {
-    let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_PRIVATE].map(|name| (name, service));
+pub fn derive_labels_from_service_and_profile_type(service: &str, type_id: &str, label_names: &[String]) -> Labels {
+    let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_SERVER_COPY].map(|name| (name, service));
     let parts = ProfileType::parse(type_id).ok();
     let named = parts.iter().flat_map(|parts| {
         [

@@ -37,7 +37,7 @@ impl TimestampMs {
     }
 
     /// The last nanosecond of this millisecond. Saturates on overflow.
-    pub fn last_ns(self) -> TimestampNs {
+    pub fn last_ns_of_millisecond(self) -> TimestampNs {
         TimestampNs(self.to_ns().0.saturating_add(999_999))
     }
 }
@@ -86,7 +86,7 @@ impl TimeRange {
 
     /// Last nanosecond of the range.
     pub fn end_ns(self) -> TimestampNs {
-        self.end.last_ns()
+        self.end.last_ns_of_millisecond()
     }
 
     /// Whether the range contains this instant.
@@ -117,7 +117,7 @@ impl HasErrorCode for TimeRangeError {
 }
 
 /// Formats a duration in the largest unit that fits into it at least twice, such as `36 hours` or `3 days`.
-pub fn describe_duration(ns: i64) -> String {
+pub fn format_duration_in_words(ns: i64) -> String {
     let units = [("days", 86_400 * SECOND_NS), ("hours", 3600 * SECOND_NS), ("minutes", 60 * SECOND_NS)];
     let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", SECOND_NS));
     format!("{:.0} {name}", ns as f64 / unit as f64)

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::selection::{SampleFilter, Selection, last_point};
+use crate::selection::{ProfileSelectionCriteria, SampleFilter, last_point};
 use crate::sorted::merge_sorted;
 use crate::{Label, Labels, ProfileId, TimestampMs};
 
@@ -21,7 +21,7 @@ pub enum ExemplarKind {
 pub struct TimeSeriesQuery {
     /// The profiles to read. `selection.range` is the requested time range. The first time bucket ends at the start of that range, so the
     /// query also reads the `step_ms` milliseconds before the range.
-    pub selection: Selection,
+    pub selection: ProfileSelectionCriteria,
     /// The samples to count. Time series use only the filter's fields `call_site` and `stacks`, and ignore the others.
     pub filter: SampleFilter,
     /// Label names to group by, in request order, unique.

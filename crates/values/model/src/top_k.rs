@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
-//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    TreeSet::prune_to_requested_nodes
+//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    CallTreeSet::prune_to_requested_nodes
 //! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
 //! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
 //! 4. certain?       no: b and c are each known from one member only             Search::is_exact
@@ -41,28 +41,28 @@ use crate::tree::Tree;
 pub use self::call_trie::{CallTrie, TrieId};
 pub use self::common_paths::CallPathUnion;
 pub use self::function_fold::FunctionSumCalculator;
-pub use self::global::{GlobalTopK, TopKOutcome};
-pub use self::local::{LocalTopK, LocalTopKNode, PrunedTreeSet, TopKRequest};
-pub use self::source_tree::SourceTree;
-pub use self::whole::{CompleteTreeConditions, QuerierCachedTries};
+pub use self::global::{HeaviestNodesOfAllServers, TopKSearchOutcome};
+pub use self::local::{HeaviestNodesOfOneServer, HeaviestNodesRequest, LocalTopKNode, PrunedTreeSet};
+pub use self::source_tree::CallTreeOfDataSource;
+pub use self::whole::{CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
 #[derive(Clone, Debug, Default)]
-pub struct TreeSet {
-    trees: Vec<SourceTree>,
+pub struct CallTreeSet {
+    trees: Vec<CallTreeOfDataSource>,
     /// The [estimated](Self::weigh) memory of all trees in `trees`, in bytes.
     bytes: usize,
     /// The sum of all trees that are not stored separately in `trees`. A tree is added here if it arrived already merged, or if it would
     /// exceed the memory limit for unmerged trees.
     merged: Tree,
     /// The querier's request, which says which nodes must be included when these trees are sent to another process.
-    demand: TopKRequest,
+    demand: HeaviestNodesRequest,
 }
 
-impl TreeSet {
+impl CallTreeSet {
     /// Creates an empty set of call trees. `requested_nodes` says which nodes the querier needs.
-    pub fn new(requested_nodes: TopKRequest) -> Self {
+    pub fn new(requested_nodes: HeaviestNodesRequest) -> Self {
         Self { demand: requested_nodes, ..Self::default() }
     }
 
@@ -73,17 +73,18 @@ impl TreeSet {
     }
 
     /// Like [`memory_bytes`](Self::memory_bytes), but without the memory that merging can need.
-    pub fn memory_bytes_without_merge(&self) -> usize {
-        self.trees.iter().map(SourceTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
+    pub fn memory_bytes_without_merge_overhead(&self) -> usize {
+        self.trees.iter().map(CallTreeOfDataSource::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
     /// Returns the memory of the trees in bytes, without their [call tries](Self::call_tries). A call trie holds the paths of an unmerged
     /// tree.
     pub fn memory_bytes_without_tries(&self) -> usize {
-        self.trees.iter().map(SourceTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
+        self.trees.iter().map(CallTreeOfDataSource::memory_bytes_without_trie).sum::<usize>()
+            + self.merged.memory_bytes()
     }
 
-    fn weigh(&self, tree: &SourceTree) -> usize {
+    fn weigh(&self, tree: &CallTreeOfDataSource) -> usize {
         tree.own_bytes() + self.demand.estimate_merge_bytes(tree)
     }
 
@@ -94,11 +95,11 @@ impl TreeSet {
 
     /// Lists the call trie of each unmerged tree. A call trie holds the tree's paths, without values.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
-        self.trees.iter().map(SourceTree::trie)
+        self.trees.iter().map(CallTreeOfDataSource::trie)
     }
 
     /// Adds a tree without merging it, such as the tree of one service in one block.
-    pub fn add(&mut self, tree: SourceTree) {
+    pub fn add(&mut self, tree: CallTreeOfDataSource) {
         if !tree.is_empty() {
             self.bytes += self.weigh(&tree);
             self.trees.push(tree);
@@ -108,7 +109,7 @@ impl TreeSet {
     /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `bytes_max`. If the new tree does not fit, it is merged
     /// by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the
     /// trees beyond the limit cost time to merge.
-    pub fn add_within_memory_limit(&mut self, mut tree: SourceTree, bytes_max: usize) {
+    pub fn add_within_memory_limit(&mut self, mut tree: CallTreeOfDataSource, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
         // Two kinds of tree are not merged here. One is a tree that a server has truncated to its heaviest nodes. Merging would lose its
         // upper bound for the omitted nodes. The other is a complete tree from another server, unless the querier needs all nodes. The
@@ -125,16 +126,20 @@ impl TreeSet {
     }
 
     /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. The memory of the trees is
-    /// accounted to `cache_entry`, so each copied tree [keeps a reference](SourceTree::with_cache_entry) to that entry.
+    /// accounted to `cache_entry`, so each copied tree [keeps a reference](CallTreeOfDataSource::with_cache_entry) to that entry.
     #[must_use]
-    pub fn clone_from_cache(&self, requested_nodes: TopKRequest, cache_entry: &Arc<dyn Any + Send + Sync>) -> Self {
+    pub fn clone_from_cache(
+        &self,
+        requested_nodes: HeaviestNodesRequest,
+        cache_entry: &Arc<dyn Any + Send + Sync>,
+    ) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(requested_nodes) };
         self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(cache_entry))));
         shared
     }
 
     /// Adds a plain [`Tree`], whose nodes are already merged by function name. It is merged with the other such trees of this set.
-    pub fn add_merged(&mut self, mut tree: Tree) {
+    pub fn add_already_merged_tree(&mut self, mut tree: Tree) {
         // Merge the smaller tree into the larger, so that the larger is never in memory twice.
         if self.merged.len() < tree.len() {
             std::mem::swap(&mut self.merged, &mut tree);
@@ -147,7 +152,7 @@ impl TreeSet {
     /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `unmerged_bytes_max`. A tree that does not
     /// fit is merged by function name.
     pub fn append(&mut self, other: Self, unmerged_bytes_max: usize) {
-        self.add_merged(other.merged);
+        self.add_already_merged_tree(other.merged);
         for tree in other.trees {
             self.add_within_memory_limit(tree, unmerged_bytes_max);
         }
@@ -200,22 +205,22 @@ impl TreeSet {
     }
 
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
-    pub fn estimate_search_bytes(&self, max_nodes: usize) -> usize {
-        let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
-        // The search first converts `self.merged` to a `SourceTree`, like the other trees. That needs a copy of the tree and temporary
+    pub fn estimate_top_k_search_bytes(&self, max_nodes: usize) -> usize {
+        let nodes = self.trees.iter().map(CallTreeOfDataSource::len).sum::<usize>() + self.merged.len();
+        // The search first converts `self.merged` to a `CallTreeOfDataSource`, like the other trees. That needs a copy of the tree and temporary
         // arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 
-    fn into_trees(mut self) -> Vec<SourceTree> {
+    fn into_trees(mut self) -> Vec<CallTreeOfDataSource> {
         if !self.merged.is_empty() {
-            self.trees.push(SourceTree::from(&self.merged));
+            self.trees.push(CallTreeOfDataSource::from(&self.merged));
         }
         self.trees
     }
 }
 
-impl From<Tree> for TreeSet {
+impl From<Tree> for CallTreeSet {
     fn from(merged: Tree) -> Self {
         Self { merged, ..Self::default() }
     }

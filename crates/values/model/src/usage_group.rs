@@ -12,7 +12,7 @@ use crate::selector::Selector;
 /// Maximum number of usage groups per tenant.
 const GROUPS_MAX: usize = 50;
 /// The name of the usage group for series that match none of the configured groups.
-pub const OTHER_GROUP: &str = "other";
+pub const FALLBACK_USAGE_GROUP_NAME: &str = "other";
 
 /// The usage groups of a tenant: named selectors that attribute pushed profiles to an owner. A name may contain `${labels.NAME}`, which is
 /// replaced with the value of that label in the series. Cheap to clone.
@@ -46,7 +46,7 @@ pub struct UsageGroup {
 
 impl UsageGroup {
     /// Whether the name was built from label values.
-    pub fn is_templated(&self) -> bool {
+    pub fn is_name_built_from_labels(&self) -> bool {
         self.template.is_some()
     }
 }
@@ -63,8 +63,9 @@ impl UsageGroups {
         }
         let group = |(name, selector): (String, String)| {
             let name = name.trim().to_owned();
-            if name.is_empty() || name == OTHER_GROUP {
-                let why = format!("invalid usage group name {name:?}: it must not be empty or {OTHER_GROUP:?}");
+            if name.is_empty() || name == FALLBACK_USAGE_GROUP_NAME {
+                let why =
+                    format!("invalid usage group name {name:?}: it must not be empty or {FALLBACK_USAGE_GROUP_NAME:?}");
                 return Err(StatusError::invalid_argument(why));
             }
             Ok(Group { name_parts: name_parts(&name)?, name, selector: Selector::parse(&selector)? })
@@ -123,7 +124,7 @@ fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
 /// The share of profiles to keep, by usage group.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub struct SamplingRules {
+pub struct UsageGroupSamplingRules {
     /// The sampling rule of each usage group. The key is the group's name, either as configured or with its placeholders filled in.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub usage_groups: BTreeMap<String, GroupSamplingRule>,
@@ -139,7 +140,7 @@ pub struct GroupSamplingRule {
     pub probability: f64,
 }
 
-impl SamplingRules {
+impl UsageGroupSamplingRules {
     /// Whether all probabilities are between 0 and 1.
     pub fn is_valid(&self) -> bool {
         self.usage_groups.values().all(|group| (0.0..=1.0).contains(&group.probability))
@@ -161,7 +162,7 @@ impl SamplingRules {
             known.or_else(|| self.usage_groups.get(group.template.as_ref()?)).map(|known| (group, known.probability))
         };
         let lowest = |templated: bool| {
-            let rules = groups.iter().filter(|group| group.is_templated() == templated).filter_map(of);
+            let rules = groups.iter().filter(|group| group.is_name_built_from_labels() == templated).filter_map(of);
             rules.min_by(|(_, left), (_, right)| left.total_cmp(right))
         };
         lowest(false).or_else(|| lowest(true))
@@ -214,7 +215,10 @@ mod tests {
             let rule = |(name, probability): &(&str, f64)| {
                 ((*name).to_owned(), GroupSamplingRule { probability: *probability })
             };
-            let sampling = SamplingRules { usage_groups: rules.iter().map(rule).collect(), ..SamplingRules::default() };
+            let sampling = UsageGroupSamplingRules {
+                usage_groups: rules.iter().map(rule).collect(),
+                ..UsageGroupSamplingRules::default()
+            };
             let groups = groups.groups_of_series(&labels("team=x"));
             sampling.find_keep_probability(&groups).map(|(group, probability)| (group.name.clone(), probability))
         };

@@ -5,7 +5,7 @@ use flamelake_model::ProfileId;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::{ProfileDecoder, ProfileLimits};
 use flamelake_testkit::profile::{gunzip, gzip};
-use flamelake_testkit::{ProfileBuilder, shared_file};
+use flamelake_testkit::{ProfileBuilder, read_shared_test_data_or_skip};
 use std::hint::black_box;
 
 fn random() -> impl FnMut() -> usize {
@@ -31,7 +31,7 @@ fn synthetic(builder: ProfileBuilder, stacks: usize, depth: usize, columns: usiz
         let values: Vec<i64> = (0..columns)
             .map(|column| if next().is_multiple_of(column + 1) { 1 + (next() % 100_000) as i64 } else { 0 })
             .collect();
-        profile.stack(&frames.join(";"), &values)
+        profile.add_sample(&frames.join(";"), &values)
     });
     gzip(&profile.encode_uncompressed(), 6)
 }
@@ -82,7 +82,7 @@ fn inputs() -> Vec<(String, Vec<u8>)> {
         "go-heap-truncated",
         "java-cpu",
     ] {
-        let file = shared_file("decode bench", &format!("corpus/pprof/{name}.pb.gz"));
+        let file = read_shared_test_data_or_skip("decode bench", &format!("corpus/pprof/{name}.pb.gz"));
         inputs.extend(file.map(|bytes| (name.to_owned(), bytes)));
     }
     inputs

@@ -8,14 +8,14 @@ use flamelake_model::{ProfileId, label_name};
 
 use crate::error::DecodeError;
 use crate::frame::ProfileFrame;
-use crate::inflate::Inflater;
+use crate::inflate::GzipDecompressor;
 use crate::language::Language;
 use crate::normalise::NormalisedSamples;
 use crate::prune::prune;
 use crate::sample_types;
 use crate::scan::{RawSample, ScannedProfile};
 use crate::split::frames::{FrameWriter, Source};
-use crate::split::{SamplesByLabels, split};
+use crate::split::{SamplesGroupedByLabels, split};
 use crate::tables::ProfileTables;
 use crate::texts::StringBuffers;
 use crate::validate::{ProfileLimits, validate};
@@ -51,7 +51,7 @@ struct TableContent {
 /// here.
 #[derive(Debug, Default)]
 pub struct ProfileDecoder {
-    inflater: Inflater,
+    inflater: GzipDecompressor,
     profile: ScannedProfile,
     /// Size of the uncompressed message.
     bytes: usize,
@@ -81,7 +81,7 @@ impl ProfileDecoder {
         let uncompressed_bytes_max =
             if uncompressed_bytes_max == 0 { u32::MAX as usize - 1 } else { uncompressed_bytes_max };
         let message = self.inflater.decompress(bytes, uncompressed_bytes_max)?;
-        self.profile.scan(message).map_err(|error| error.with_detected_format(message))?;
+        self.profile.scan(message).map_err(|error| error.replace_if_input_is_not_pprof(message))?;
         self.bytes = message.len();
         Ok(self.stats())
     }
@@ -112,7 +112,7 @@ impl ProfileDecoder {
     }
 
     /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`ProfileTables`].
-    pub fn identifying_bytes(&self) -> &[u8] {
+    pub fn bytes_that_identify_content(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 
@@ -160,7 +160,7 @@ impl ProfileDecoder {
 
     /// Applies all repairs to a validated profile. Function names from Pyroscope's SDKs are left
     /// unchanged, because dashboards depend on them.
-    pub fn repair(&mut self, language: Language, series_labels: &[(String, String)]) {
+    pub fn repair_profiler_quirks(&mut self, language: Language, series_labels: &[(String, String)]) {
         if language == Language::Go {
             self.repair_go_profile();
         }
@@ -180,7 +180,7 @@ impl ProfileDecoder {
 
     /// Whether the profile has the header that Go's `pprof.NewProfile` writes. Such a profile is a
     /// snapshot of the objects that exist at one moment.
-    pub fn is_go_snapshot(&self) -> bool {
+    pub fn is_go_custom_snapshot_profile(&self) -> bool {
         let ScannedProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
             return false;
         };
@@ -222,7 +222,7 @@ impl ProfileDecoder {
 
     /// Replaces all samples with a single sample that holds their sums and has no stack or labels. Sums saturate. Negative values count as
     /// 0, as in [`normalise`](Self::normalise).
-    pub fn collapse_to_totals(&mut self) {
+    pub fn replace_samples_with_totals(&mut self) {
         let columns = self.profile.sample_types.len();
         let mut sums = vec![0_i64; columns];
         for sample in &self.profile.samples {
@@ -258,7 +258,10 @@ impl ProfileDecoder {
     ///
     /// # Errors
     /// If the labels of all groups are too large together.
-    pub fn group_samples_by_labels(&self, series_labels: &[(String, String)]) -> Result<SamplesByLabels, DecodeError> {
+    pub fn group_samples_by_labels(
+        &self,
+        series_labels: &[(String, String)],
+    ) -> Result<SamplesGroupedByLabels, DecodeError> {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
@@ -271,7 +274,7 @@ impl ProfileDecoder {
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
     pub fn into_profile_frames(
         &mut self,
-        grouped_samples: &SamplesByLabels,
+        grouped_samples: &SamplesGroupedByLabels,
         id: ProfileId,
     ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let texts =
@@ -295,7 +298,7 @@ impl ProfileDecoder {
         self.decode(bytes, limits.max_profile_size_bytes)?;
         let language = self.detect_language(series_labels);
         self.validate(limits)?;
-        self.repair(language, series_labels);
+        self.repair_profiler_quirks(language, series_labels);
         if self.normalise() == 0 {
             return Ok(Vec::new());
         }
@@ -325,7 +328,7 @@ impl ProfileDecoder {
 }
 
 /// Returns the buffer that holds the profile's strings, which the profile refers to by offset and length.
-fn message<'a>(inflater: &'a Inflater, tables: Option<&'a TableContent>) -> &'a [u8] {
+fn message<'a>(inflater: &'a GzipDecompressor, tables: Option<&'a TableContent>) -> &'a [u8] {
     tables.map_or_else(|| inflater.bytes(), |tables| &tables.texts)
 }
 

@@ -130,7 +130,7 @@ fn describe_age(time_ns: i64, now_ns: i64, older_s: u64, newer_s: u64) -> String
     };
     let [age, limit] =
         [now_ns.saturating_sub(time_ns).saturating_abs(), (limit_s as i64).saturating_mul(1_000_000_000)]
-            .map(flamelake_model::describe_duration);
+            .map(flamelake_model::format_duration_in_words);
     format!(
         "the profile is {age} {side}, which is outside the ingestion window of {limit} ({key}): check the sender's clock"
     )
@@ -156,7 +156,7 @@ impl DecodeError {
 
     /// Replaces the error with [`Self::Foreign`] if the bytes are recognisably something other than pprof, such as an HTML page. Naming
     /// what was sent helps the user more than a byte offset.
-    pub fn with_detected_format(self, bytes: &[u8]) -> Self {
+    pub fn replace_if_input_is_not_pprof(self, bytes: &[u8]) -> Self {
         describe_foreign(bytes).map_or(self, Self::Foreign)
     }
 }

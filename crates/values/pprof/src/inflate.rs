@@ -23,26 +23,26 @@ const RATIO_MAX: usize = 1032;
 const LAYERS_MAX: usize = 3;
 
 /// A gzip decompressor that owns its output buffer. The buffer keeps its largest size, so later calls neither allocate nor zero it.
-pub struct Inflater {
+pub struct GzipDecompressor {
     /// The fast decompressor, which reads only the first gzip member and ignores the rest.
     libdeflate: Decompressor,
     buffer: Vec<u8>,
     used: usize,
 }
 
-impl Default for Inflater {
+impl Default for GzipDecompressor {
     fn default() -> Self {
         Self { libdeflate: Decompressor::new(), buffer: Vec::new(), used: 0 }
     }
 }
 
-impl std::fmt::Debug for Inflater {
+impl std::fmt::Debug for GzipDecompressor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Inflater").field("used", &self.used).finish_non_exhaustive()
     }
 }
 
-impl Inflater {
+impl GzipDecompressor {
     /// The output of the last [`decompress`](Self::decompress).
     pub fn bytes(&self) -> &[u8] {
         &self.buffer[..self.used]

@@ -40,19 +40,21 @@ mod tables;
 mod append;
 mod dot;
 
-pub use append::{FieldValue, append_field};
+pub use append::{ProtobufFieldValue, append_field};
 pub use coverage::MergedProfileTiming;
 pub use decoder::{ProfileDecoder, ProfileStats};
 pub use dot::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, render_dot_graph};
 pub use error::{DecodeError, RejectReason};
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
-pub use merge::{FunctionParts, LABEL_MARKER_FUNCTION_NAME, MappingParts, MappingRef, PprofBuilder, PprofMeta};
-pub use series_labels::{sanitise_type_part, series_fingerprint, series_labels};
-pub use split::{LabelledSampleGroup, SamplesByLabels};
+pub use merge::{
+    FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
+};
+pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
+pub use split::{GroupOfSamplesWithEqualLabels, SamplesGroupedByLabels};
 pub use sum::PprofSum;
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
-pub use truncate::ExpectedTruncation;
+pub use truncate::ExpectedTruncationResult;
 pub use unnamed::name_unsymbolised_frame;
 pub use validate::ProfileLimits;
-pub use write::append_metadata_to_encoded;
+pub use write::try_append_metadata_to_encoded_pprof;

@@ -23,13 +23,13 @@ type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
-/// The function name that identifies the locations created by [`PprofBuilder::intern_label_marker`].
+/// The function name that identifies the locations created by [`PprofBuilder::intern_location_that_encodes_label`].
 pub const LABEL_MARKER_FUNCTION_NAME: &str = "\0label";
 
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
-pub struct MappingParts<'a> {
+pub struct MappingToIntern<'a> {
     pub memory_start: u64,
     pub memory_limit: u64,
     pub file_offset: u64,
@@ -44,7 +44,7 @@ pub struct MappingParts<'a> {
 /// A function to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
-pub struct FunctionParts<'a> {
+pub struct FunctionToIntern<'a> {
     pub name: &'a str,
     pub system_name: &'a str,
     pub filename: &'a str,
@@ -61,7 +61,7 @@ pub struct MappingRef {
 
 /// The profile-level fields of a final pprof result.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PprofMeta {
+pub struct PprofMetadata {
     /// Type and unit of the values.
     pub sample_type: (String, String),
     /// Type and unit of the period. Both are empty if there is no period type.
@@ -74,7 +74,7 @@ pub struct PprofMeta {
     pub duration_nanos: i64,
 }
 
-impl PprofMeta {
+impl PprofMetadata {
     /// Creates the profile-level fields for the result of an API query that ends at `end`. The sampling period is not taken from the data:
     /// API clients expect a fixed value for each profile name.
     pub fn for_api_query(profile_type: &ProfileType, end: TimestampMs) -> Self {
@@ -170,7 +170,7 @@ impl PprofBuilder {
     }
 
     /// Interns a mapping.
-    pub fn intern_mapping(&mut self, parts: MappingParts<'_>) -> MappingRef {
+    pub fn intern_mapping(&mut self, parts: MappingToIntern<'_>) -> MappingRef {
         let filename = self.string(parts.filename);
         let build_id = self.string(parts.build_id);
         let size = parts.memory_limit.saturating_sub(parts.memory_start);
@@ -197,7 +197,7 @@ impl PprofBuilder {
     }
 
     /// Interns a function and returns its index for [`Line::function`].
-    pub fn intern_function(&mut self, parts: FunctionParts<'_>) -> u32 {
+    pub fn intern_function(&mut self, parts: FunctionToIntern<'_>) -> u32 {
         let function = Function {
             name: self.string(parts.name),
             system_name: self.string(parts.system_name),
@@ -226,8 +226,8 @@ impl PprofBuilder {
     }
 
     /// Interns a location that has only a function, with no address, mapping or line.
-    pub fn intern_function_location(&mut self, function: FunctionParts<'_>) -> u32 {
-        let mapping = self.intern_mapping(MappingParts::default());
+    pub fn intern_function_location(&mut self, function: FunctionToIntern<'_>) -> u32 {
+        let mapping = self.intern_mapping(MappingToIntern::default());
         let function = self.intern_function(function);
         self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
     }
@@ -236,8 +236,8 @@ impl PprofBuilder {
     ///
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
-    pub fn intern_label_marker(&mut self, name: &str, value: &str) -> u32 {
-        self.intern_function_location(FunctionParts {
+    pub fn intern_location_that_encodes_label(&mut self, name: &str, value: &str) -> u32 {
+        self.intern_function_location(FunctionToIntern {
             name: LABEL_MARKER_FUNCTION_NAME,
             system_name: value,
             filename: name,
@@ -286,8 +286,11 @@ impl PprofBuilder {
                 continue;
             }
             let name = name_unsymbolised_frame(self.strings.get(self.mappings[mapping as usize].filename), address);
-            let function =
-                self.intern_function(FunctionParts { name: &name, system_name: &name, ..FunctionParts::default() });
+            let function = self.intern_function(FunctionToIntern {
+                name: &name,
+                system_name: &name,
+                ..FunctionToIntern::default()
+            });
             let lines_start = self.lines.len() as u32;
             self.lines.push(Line { function, line: 0 });
             let location = &mut self.locations[at];
@@ -419,14 +422,14 @@ impl<'a> Merge<'a> {
                 let name = name.as_ref();
                 let system_name = system_name.as_ref();
                 let filename = filename.as_ref();
-                into.intern_function(FunctionParts { name, system_name, filename, start_line: f.start_line })
+                into.intern_function(FunctionToIntern { name, system_name, filename, start_line: f.start_line })
             })
             .collect();
         let mappings: Vec<MappingRef> = profile
             .mappings
             .iter()
             .map(|m| {
-                into.intern_mapping(MappingParts {
+                into.intern_mapping(MappingToIntern {
                     memory_start: m.memory_start,
                     memory_limit: m.memory_limit,
                     file_offset: m.file_offset,
@@ -456,7 +459,7 @@ impl<'a> Merge<'a> {
             let lines: Option<Vec<Line>> =
                 lines.map(|line| Some(Line { function: function_of(line.function_id)?, line: line.line })).collect();
             let mapping = match raw.mapping_id {
-                0 => Some(into.intern_mapping(MappingParts::default())),
+                0 => Some(into.intern_mapping(MappingToIntern::default())),
                 id => mappings.get(mapping_ids.get(id) as usize).copied(),
             };
             let location = lines.zip(mapping);

@@ -11,17 +11,17 @@ use flamelake_model::varint::{VarintError, read_varint};
 pub type ProtobufErrorMessage = &'static str;
 
 /// The protobuf wire type of varint-encoded integers.
-pub const VARINT: u8 = 0;
+pub const WIRE_TYPE_VARINT: u8 = 0;
 /// Wire type of 64-bit fixed-size values.
-pub const FIXED64: u8 = 1;
+pub const WIRE_TYPE_FIXED64: u8 = 1;
 /// Wire type of strings, messages and packed numbers.
-pub const BYTES: u8 = 2;
+pub const WIRE_TYPE_LENGTH_DELIMITED: u8 = 2;
 /// Wire type that starts a group.
-pub const GROUP: u8 = 3;
+pub const WIRE_TYPE_GROUP_START: u8 = 3;
 /// Wire type that ends a group.
-pub const GROUP_END: u8 = 4;
+pub const WIRE_TYPE_GROUP_END: u8 = 4;
 /// Wire type of 32-bit fixed-size values.
-pub const FIXED32: u8 = 5;
+pub const WIRE_TYPE_FIXED32: u8 = 5;
 
 /// Maximum nesting depth of unknown groups.
 const GROUPS_MAX: u32 = 100;
@@ -71,7 +71,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads four varints if each has at most two bytes. It does not branch on their lengths, which the CPU cannot predict.
     #[inline(always)]
-    pub fn four_short_varints(&mut self) -> Option<[u64; 4]> {
+    pub fn try_read_four_short_varints(&mut self) -> Option<[u64; 4]> {
         let word = u64::from_le_bytes(*self.rest.first_chunk()?);
         let more = word & 0x8080_8080_8080_8080;
         if more & more << 8 != 0 {
@@ -104,7 +104,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads a varint. Faster than [`varint`](Self::varint) when lengths vary and most exceed two bytes.
     #[inline(always)]
-    pub fn wide_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
+    pub fn read_typically_long_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         let Some(word) = self.rest.first_chunk() else { return self.long_varint() };
         let word = u64::from_le_bytes(*word);
         let ends = !word & 0x8080_8080_8080_8080;
@@ -159,26 +159,30 @@ impl<'a> ProtobufReader<'a> {
     /// Reads the value of a varint field, and checks its wire type.
     #[inline(always)]
     pub fn varint_field(&mut self, wire_type: u8) -> Result<u64, ProtobufErrorMessage> {
-        if wire_type == VARINT { self.varint() } else { Err(WRONG_TYPE) }
+        if wire_type == WIRE_TYPE_VARINT { self.varint() } else { Err(WRONG_TYPE) }
     }
 
     /// Reads the next field if it is a varint with this field number, which must be below 16.
     #[inline(always)]
     pub(crate) fn optional_int(&mut self, number: u8) -> Result<Option<u64>, ProtobufErrorMessage> {
-        if self.take_tag(number, VARINT) { self.varint().map(Some) } else { Ok(None) }
+        if self.take_tag(number, WIRE_TYPE_VARINT) { self.varint().map(Some) } else { Ok(None) }
     }
 
     /// Like [`optional_int`](Self::optional_int), but faster for values of one or two bytes, because it reads them with
     /// [`short_varint`](Self::short_varint).
     #[inline(always)]
     pub(crate) fn optional_short_int(&mut self, number: u8) -> Result<Option<u64>, ProtobufErrorMessage> {
-        if self.take_tag(number, VARINT) { self.short_varint().map(Some) } else { Ok(None) }
+        if self.take_tag(number, WIRE_TYPE_VARINT) { self.short_varint().map(Some) } else { Ok(None) }
     }
 
     /// Reads the next field if it is length-delimited and has this field number, which must be below 16.
     #[inline(always)]
     pub(crate) fn optional_message(&mut self, number: u8) -> Result<Option<ProtobufReader<'a>>, ProtobufErrorMessage> {
-        if self.take_tag(number, BYTES) { self.nested_message(BYTES).map(Some) } else { Ok(None) }
+        if self.take_tag(number, WIRE_TYPE_LENGTH_DELIMITED) {
+            self.nested_message(WIRE_TYPE_LENGTH_DELIMITED).map(Some)
+        } else {
+            Ok(None)
+        }
     }
 
     /// Consumes the next byte if it is the tag for `number` and `wire`. Returns whether it matched.
@@ -196,15 +200,15 @@ impl<'a> ProtobufReader<'a> {
     /// Returns a reader for a nested message, and checks its wire type.
     #[inline(always)]
     pub fn nested_message(&mut self, wire_type: u8) -> Result<ProtobufReader<'a>, ProtobufErrorMessage> {
-        if wire_type == BYTES { self.bytes().map(ProtobufReader::new) } else { Err(WRONG_TYPE) }
+        if wire_type == WIRE_TYPE_LENGTH_DELIMITED { self.bytes().map(ProtobufReader::new) } else { Err(WRONG_TYPE) }
     }
 
     /// Reads one occurrence of a repeated varint field, packed or not, and calls `each` for every value.
     #[inline(always)]
     pub fn repeated_varints(&mut self, wire_type: u8, mut each: impl FnMut(u64)) -> Result<(), ProtobufErrorMessage> {
         match wire_type {
-            VARINT => each(self.varint()?),
-            BYTES => {
+            WIRE_TYPE_VARINT => each(self.varint()?),
+            WIRE_TYPE_LENGTH_DELIMITED => {
                 let mut packed = ProtobufReader::new(self.bytes()?);
                 while !packed.is_empty() {
                     each(packed.varint()?);
@@ -226,19 +230,19 @@ impl<'a> ProtobufReader<'a> {
 
     fn skip_nested(&mut self, number: u32, wire: u8, depth: u32) -> Result<(), ProtobufErrorMessage> {
         match wire {
-            VARINT => self.varint().map(drop),
-            FIXED64 => self.fixed(8),
-            BYTES => self.bytes().map(drop),
-            FIXED32 => self.fixed(4),
-            GROUP => loop {
+            WIRE_TYPE_VARINT => self.varint().map(drop),
+            WIRE_TYPE_FIXED64 => self.fixed(8),
+            WIRE_TYPE_LENGTH_DELIMITED => self.bytes().map(drop),
+            WIRE_TYPE_FIXED32 => self.fixed(4),
+            WIRE_TYPE_GROUP_START => loop {
                 let depth = depth.checked_sub(1).ok_or("protobuf groups are nested too deeply")?;
                 match self.tag()? {
-                    (end, GROUP_END) if end == number => return Ok(()),
-                    (_, GROUP_END) => return Err("a protobuf group ends without a matching start"),
+                    (end, WIRE_TYPE_GROUP_END) if end == number => return Ok(()),
+                    (_, WIRE_TYPE_GROUP_END) => return Err("a protobuf group ends without a matching start"),
                     (inner, wire) => self.skip_nested(inner, wire, depth)?,
                 }
             },
-            GROUP_END => Err("a protobuf group ends without a matching start"),
+            WIRE_TYPE_GROUP_END => Err("a protobuf group ends without a matching start"),
             _ => Err("a protobuf field has an unknown wire type"),
         }
     }
@@ -283,7 +287,7 @@ mod tests {
         fn all_ways_to_read_a_varint_agree(bytes in prop::collection::vec(prop_oneof![any::<u8>(), 0x80_u8..], 0..14)) {
             for start in 0..=bytes.len() {
                 let expected = any_varint(&bytes[start..]);
-                for read in [ProtobufReader::varint, ProtobufReader::short_varint, ProtobufReader::wide_varint] {
+                for read in [ProtobufReader::varint, ProtobufReader::short_varint, ProtobufReader::read_typically_long_varint] {
                     let mut reader = ProtobufReader::new(&bytes[start..]);
                     prop_assert_eq!(read(&mut reader).map(|value| (value, reader.rest)), expected);
                 }

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 
 use crate::error::DecodeError;
 use crate::scan::ScannedProfile;
-use crate::series_labels::sanitise_type_part;
+use crate::series_labels::sanitise_profile_type_part;
 use crate::texts::StringBuffers;
 
 type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
@@ -28,8 +28,8 @@ pub(crate) fn distinct_columns(
     let text = |at: i64| {
         let span = usize::try_from(at).ok().and_then(|at| profile.strings.get(at)).copied().unwrap_or_default();
         match texts.str(span) {
-            Cow::Borrowed(text) => sanitise_type_part(text),
-            Cow::Owned(text) => Cow::Owned(sanitise_type_part(&text).into_owned()),
+            Cow::Borrowed(text) => sanitise_profile_type_part(text),
+            Cow::Owned(text) => Cow::Owned(sanitise_profile_type_part(&text).into_owned()),
         }
     };
     let mut first_of: HashMap<Type<'_>, usize, foldhash::fast::RandomState> =

@@ -6,7 +6,7 @@
 use fearless_simd::Level;
 
 use crate::error::DecodeError;
-use crate::reader::{BYTES, ProtobufErrorMessage, ProtobufReader, VARINT};
+use crate::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 use crate::short_varints;
 use crate::stack_ids::StackIds;
 
@@ -334,7 +334,7 @@ impl ScannedProfile {
             let (number, wire) = reader.tag()?;
             match number {
                 // Field 1 holds the location ids, packed or one by one. Field 2 holds the values, and field 3 a label.
-                1 if wire == BYTES => {
+                1 if wire == WIRE_TYPE_LENGTH_DELIMITED => {
                     let len = reader.bytes()?.len();
                     self.packed_ids(&message[end - reader.rest.len() - len - 1..], len)?;
                 }
@@ -414,7 +414,7 @@ impl ScannedProfile {
             match reader.tag()? {
                 (1, wire) => line.function_id = reader.varint_field(wire)?,
                 (2, wire) => line.line = reader.varint_field(wire)? as i64,
-                (3, VARINT) => column = u32::try_from(reader.varint()?).unwrap_or(0),
+                (3, WIRE_TYPE_VARINT) => column = u32::try_from(reader.varint()?).unwrap_or(0),
                 (number, wire) => reader.skip(number, wire)?,
             }
         }

@@ -5,23 +5,23 @@ use std::borrow::Cow;
 use flamelake_model::{Labels, LabelsBuilder, label_name};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::frame::{ProfileFrame, SampleGroup};
+use crate::frame::{ProfileFrame, SampleRangeWithEqualLabels};
 
 /// Returns the labels of the series that stores the value column `sample_type` of a group of samples. They are the group's labels plus
 /// `__type__`, `__unit__` and `__profile_type__`.
 ///
 /// # Panics
 /// If the group is not from this profile frame, or the column does not exist.
-pub fn series_labels(frame: &ProfileFrame, group: &SampleGroup, sample_type: usize) -> Labels {
+pub fn series_labels(frame: &ProfileFrame, group: &SampleRangeWithEqualLabels, sample_type: usize) -> Labels {
     let text = |at| frame.strings.get(at);
     let own = group.labels.iter().map(|(name, value)| (text(*name), text(*value)));
     let mut labels = LabelsBuilder::from_labels(&Labels::from_pairs(own));
     let column = frame.sample_types[sample_type];
-    let kind = sanitise_type_part(text(column.kind));
-    let unit = sanitise_type_part(text(column.unit));
-    let period_kind = sanitise_type_part(text(frame.period_type.kind));
-    let period_unit = sanitise_type_part(text(frame.period_type.unit));
-    let name = sanitise_type_part(group_name(frame, group));
+    let kind = sanitise_profile_type_part(text(column.kind));
+    let unit = sanitise_profile_type_part(text(column.unit));
+    let period_kind = sanitise_profile_type_part(text(frame.period_type.kind));
+    let period_unit = sanitise_profile_type_part(text(frame.period_type.unit));
+    let name = sanitise_profile_type_part(group_name(frame, group));
     // The label `__states__` lists all sample types of the profile that are snapshots, such as memory in use. A series has only one sample
     // type. If that type is listed, reduce the label to it, and otherwise remove the label.
     if labels
@@ -40,7 +40,7 @@ pub fn series_labels(frame: &ProfileFrame, group: &SampleGroup, sample_type: usi
 ///
 /// # Panics
 /// In the same cases as [`series_labels`].
-pub fn series_fingerprint(frame: &ProfileFrame, group: &SampleGroup, sample_type: usize) -> u128 {
+pub fn series_fingerprint(frame: &ProfileFrame, group: &SampleRangeWithEqualLabels, sample_type: usize) -> u128 {
     let column = frame.sample_types[sample_type];
     let period = frame.period_type;
     let labels = group.labels.iter().flat_map(|(name, value)| [*name, *value]);
@@ -55,14 +55,14 @@ pub fn series_fingerprint(frame: &ProfileFrame, group: &SampleGroup, sample_type
 
 /// Returns the `__name__` label of a group of samples, which a relabel rule may have changed. If the group lacks it, returns the name of
 /// the whole profile.
-fn group_name<'a>(frame: &'a ProfileFrame, group: &SampleGroup) -> &'a str {
+fn group_name<'a>(frame: &'a ProfileFrame, group: &SampleRangeWithEqualLabels) -> &'a str {
     let own = group.labels.iter().find(|(name, _)| frame.strings.get(*name) == label_name::NAME);
     own.map_or_else(|| frame.strings.get(frame.name), |(_, value)| frame.strings.get(*value))
 }
 
 /// Makes a string safe as one part of a profile type id, where colons separate the parts and a brace starts the selector of a query. For
 /// example, perf's `cycles:u` becomes `cycles_u`.
-pub fn sanitise_type_part(text: &str) -> Cow<'_, str> {
+pub fn sanitise_profile_type_part(text: &str) -> Cow<'_, str> {
     let is_other = |char: char| matches!(char, ':' | '{' | '}') || char.is_control();
     let text = text.trim();
     if text.contains(is_other) { text.replace(is_other, "_").into() } else { text.into() }

@@ -27,9 +27,9 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 /// A profile's samples, grouped by labels. The caller may change labels and remove groups before the samples are written out for the
 /// ingesters.
 #[derive(Clone, Debug, Default)]
-pub struct SamplesByLabels {
+pub struct SamplesGroupedByLabels {
     /// The groups, in order of first appearance.
-    pub groups: Vec<LabelledSampleGroup>,
+    pub groups: Vec<GroupOfSamplesWithEqualLabels>,
     /// One entry for each distinct set of sample labels. An entry holds the index in `groups` for samples with those labels, and the span
     /// id and trace id from those labels.
     pub(crate) sets: Vec<SetIds>,
@@ -37,7 +37,7 @@ pub struct SamplesByLabels {
 
 /// Samples with equal labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LabelledSampleGroup {
+pub struct GroupOfSamplesWithEqualLabels {
     /// The series labels and the samples' string labels, sorted by name. A name occurs twice if the client repeated a series label.
     pub labels: Vec<(String, String)>,
     pub(crate) number: u32,
@@ -97,11 +97,11 @@ pub(crate) fn split(
     texts: StringBuffers<'_>,
     normalised: &NormalisedSamples,
     series: &[(String, String)],
-) -> Result<SamplesByLabels, DecodeError> {
+) -> Result<SamplesGroupedByLabels, DecodeError> {
     let text = |at: u32| texts.get(profile.strings.get(at as usize).copied().unwrap_or_default());
     let used = used_sets(normalised);
     let (of_series, series) = take_series_ids(series);
-    let mut split = SamplesByLabels { groups: Vec::new(), sets: vec![of_series; used.len()] };
+    let mut split = SamplesGroupedByLabels { groups: Vec::new(), sets: vec![of_series; used.len()] };
     let mut numbers: HashMap<Vec<(u32, u32)>, u32, foldhash::fast::RandomState> = HashMap::default();
     // The labels of the label set that is being processed, without span and trace ids. Samples that agree in these labels form one group.
     let mut own = Vec::new();
@@ -132,7 +132,7 @@ pub(crate) fn split(
                 if label_bytes > LABEL_BYTES_MAX {
                     return Err(DecodeError::TooManyLabelBytes { limit: LABEL_BYTES_MAX });
                 }
-                split.groups.push(LabelledSampleGroup { labels: merged_labels(&series, pairs), number });
+                split.groups.push(GroupOfSamplesWithEqualLabels { labels: merged_labels(&series, pairs), number });
                 numbers.insert(own.clone(), number);
                 number
             }
@@ -191,10 +191,10 @@ fn merged_labels<'a>(
 const SERVER_LABELS: [&str; 11] = [
     label_name::TENANT_ID,
     label_name::HOURLY_SUM_WEIGHT,
-    label_name::DELTA,
-    label_name::EMPTY_PROFILE_TYPE,
+    label_name::DELTA_COMPUTATION_ENABLED,
+    label_name::TYPE_OF_EMPTY_PROFILES,
     label_name::ORDER_HINT,
-    label_name::SERVICE_NAME_PRIVATE,
+    label_name::SERVICE_NAME_SERVER_COPY,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
     label_name::SAMPLE_TYPE,

@@ -7,7 +7,7 @@
 use hashbrown::HashMap;
 
 use crate::frame::Line;
-use crate::merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder};
+use crate::merge::{FunctionToIntern, MappingRef, MappingToIntern, PprofBuilder};
 
 const OTHER: &str = "other";
 /// The file name of a placeholder mapping. A server that truncates a stack in its partial result marks the place with a location in this
@@ -17,7 +17,7 @@ const TRUNCATION_MARKER: &str = "\0cut";
 /// Summary figures of a truncated flame graph. Servers can truncate the stacks of a pprof result in advance, to the paths that this flame
 /// graph shows. The querier compares the merged profile with these figures to verify that both come from the same samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ExpectedTruncation {
+pub struct ExpectedTruncationResult {
     /// The sum of all sample values.
     pub total: i64,
     /// The threshold: the smallest total that a node needs to be kept.
@@ -124,7 +124,8 @@ impl PprofBuilder {
     /// Interns the marker location that replaces the leaf end of a stack which was truncated in a
     /// partial result.
     pub fn intern_truncation_marker(&mut self) -> u32 {
-        let mapping = self.intern_mapping(MappingParts { filename: TRUNCATION_MARKER, ..MappingParts::default() });
+        let mapping =
+            self.intern_mapping(MappingToIntern { filename: TRUNCATION_MARKER, ..MappingToIntern::default() });
         self.intern_location(mapping, 0, false, &[])
     }
 
@@ -143,13 +144,13 @@ impl PprofBuilder {
     /// Returns `false`, and changes nothing, if the samples do not match `expected`. That happens if the flame graph was built from other
     /// samples, or if some samples are negative or have no function.
     #[must_use]
-    pub fn finish_truncation(&mut self, expected: ExpectedTruncation) -> bool {
+    pub fn try_finish_truncation(&mut self, expected: ExpectedTruncationResult) -> bool {
         let paths = Paths::of(self);
         let nodes = paths.totals[1..].iter().filter(|total| **total >= expected.threshold).count();
         let is_named = (0..self.locations.len() as u32).all(|at| {
             !self.location_lines(at).is_empty() || self.is_truncation_marker(self.locations[at as usize].mapping)
         });
-        let is_same = is_named && expected == ExpectedTruncation { total: paths.totals[0], nodes, ..expected };
+        let is_same = is_named && expected == ExpectedTruncationResult { total: paths.totals[0], nodes, ..expected };
         if is_same {
             self.keep(paths, expected.threshold);
         }
@@ -184,10 +185,10 @@ impl PprofBuilder {
     /// program has a real function named `other` without a file or line, that function's location is reused.
     fn other_location(&mut self) -> u32 {
         let function =
-            self.intern_function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
+            self.intern_function(FunctionToIntern { name: OTHER, system_name: OTHER, ..FunctionToIntern::default() });
         let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_truncation_marker(*mapping)) {
             Some(index) => MappingRef { index, shift: 0 },
-            None => self.intern_mapping(MappingParts::default()),
+            None => self.intern_mapping(MappingToIntern::default()),
         };
         self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
     }

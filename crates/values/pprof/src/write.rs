@@ -7,13 +7,13 @@ use flamelake_model::varint::{VarintWriter, put_varint};
 
 use crate::coverage::MergedProfileTiming;
 use crate::id_map::ABSENT;
-use crate::merge::{PprofBuilder, PprofMeta};
+use crate::merge::{PprofBuilder, PprofMetadata};
 use crate::reader::{ProtobufErrorMessage, ProtobufReader};
 
 impl PprofBuilder {
     /// Returns the uncompressed pprof message, which is empty if there are no samples. If `meta` is `None`, the message is a partial
     /// result, meant as input for [`merge_encoded`](Self::merge_encoded).
-    pub fn encode(&self, meta: Option<&PprofMeta>) -> Vec<u8> {
+    pub fn encode(&self, meta: Option<&PprofMetadata>) -> Vec<u8> {
         if self.is_empty() { Vec::new() } else { Writer::new(self).write(meta) }
     }
 }
@@ -26,10 +26,10 @@ impl PprofBuilder {
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
 /// - `requires_function_names` is set and a location has no function.
-pub fn append_metadata_to_encoded(
+pub fn try_append_metadata_to_encoded_pprof(
     encoded: &mut Vec<u8>,
     requires_function_names: bool,
-    metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMeta,
+    metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
 ) -> bool {
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) =
         read_top_level(encoded, requires_function_names)
@@ -50,7 +50,7 @@ pub fn append_metadata_to_encoded(
     true
 }
 
-/// The top-level fields of a partial result that [`append_metadata_to_encoded`] needs.
+/// The top-level fields of a partial result that [`try_append_metadata_to_encoded_pprof`] needs.
 #[derive(Default)]
 struct TopLevelFields {
     coverage: MergedProfileTiming,
@@ -60,7 +60,7 @@ struct TopLevelFields {
     strings: u64,
 }
 
-/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if [`append_metadata_to_encoded`] cannot handle the
+/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if [`try_append_metadata_to_encoded_pprof`] cannot handle the
 /// message.
 fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, ProtobufErrorMessage> {
     let mut reader = ProtobufReader::new(encoded);
@@ -108,7 +108,7 @@ fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFi
 }
 
 /// Writes the profile-level fields. `add_text` appends a string that is not empty to the string table, and returns its index.
-fn put_meta<'a>(out: &mut Vec<u8>, meta: &'a PprofMeta, mut add_text: impl FnMut(&'a str) -> u64) {
+fn put_meta<'a>(out: &mut Vec<u8>, meta: &'a PprofMetadata, mut add_text: impl FnMut(&'a str) -> u64) {
     let mut value_type = |(kind, unit): &'a (String, String)| {
         let [kind, unit] = [kind, unit].map(|text| if text.is_empty() { 0 } else { add_text(text) });
         let mut message = Vec::new();
@@ -164,7 +164,7 @@ impl<'a> Writer<'a> {
         writer
     }
 
-    fn write(mut self, meta: Option<&'a PprofMeta>) -> Vec<u8> {
+    fn write(mut self, meta: Option<&'a PprofMetadata>) -> Vec<u8> {
         self.samples();
         self.mappings();
         self.locations();

@@ -9,7 +9,7 @@ use serde_json::Value;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "AdminParameters")]
-pub struct AdminParameters {
+pub struct AdminQueryParameters {
     /// Limits the result to this tenant.
     pub tenant: Option<String>,
     /// The month of the usage report: `2026-12`, `this` or `last`.
@@ -28,7 +28,7 @@ pub struct AdminParameters {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "PutParameters")]
-pub struct PutParameters {
+pub struct PutTenantOrTokenParameters {
     /// If true, updating a tenant keeps the current value of each setting that the request body omits. Updating a token keeps its expiry
     /// time.
     pub keep: bool,
@@ -37,7 +37,7 @@ pub struct PutParameters {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "RevokeParameters")]
-pub struct RevokeParameters {
+pub struct RevokeTokenParameters {
     /// Identifies the token to revoke if several tokens have the same name. Give the complete list of tenants that the token may access,
     /// separated by commas.
     pub tenants: Option<String>,
@@ -45,13 +45,13 @@ pub struct RevokeParameters {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TenantList {
-    pub tenants: Vec<TenantRow>,
+    pub tenants: Vec<TenantSummary>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "TenantRow")]
-pub struct TenantRow {
+pub struct TenantSummary {
     pub tenant: String,
     /// How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
     pub life: u64,
@@ -67,15 +67,15 @@ pub struct TenantRow {
     /// The reason why a push was refused in the last few minutes, or empty.
     pub refused_now: String,
     /// The status of the tenant's removal. After the removal has finished, this field still records what was deleted.
-    pub removal: Option<Removal>,
+    pub removal: Option<TenantRemovalStatus>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Tenant")]
-pub struct Tenant {
+pub struct TenantDetails {
     #[serde(flatten)]
-    pub row: TenantRow,
-    pub limits: Vec<Limit>,
+    pub row: TenantSummary,
+    pub limits: Vec<TenantLimitWithOrigin>,
     /// The milliseconds that remain until the tenant's removal can no longer be undone, by the server's clock.
     pub grace_left_ms: Option<i64>,
 }
@@ -83,11 +83,11 @@ pub struct Tenant {
 /// The value of each limit, keyed by the limit's name in the configuration section `overrides`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LimitValues")]
-pub struct LimitValues(pub BTreeMap<String, String>);
+pub struct TenantLimitValues(pub BTreeMap<String, String>);
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Limit")]
-pub struct Limit {
+pub struct TenantLimitWithOrigin {
     pub name: String,
     pub value: String,
     /// Where the value comes from: `api`, `file` or `default`.
@@ -109,7 +109,7 @@ pub enum TenantState {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Removal")]
-pub struct Removal {
+pub struct TenantRemovalStatus {
     pub requested_by: String,
     pub requested_at_ms: i64,
     pub erase_at_ms: i64,
@@ -139,7 +139,7 @@ pub struct TenantPatch {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "TokenRequest")]
-pub struct TokenRequest {
+pub struct CreateTokenRequest {
     /// The tenants that the token may access. `*` means all tenants.
     pub tenants: Vec<String>,
     /// The rights of the token: `push`, `query`, `delete`, `write-settings` or `admin`.
@@ -151,7 +151,7 @@ pub struct TokenRequest {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Token")]
-pub struct Token {
+pub struct AccessTokenDetails {
     pub name: String,
     /// Where the token is defined: `api` or `file`.
     pub source: String,
@@ -160,13 +160,13 @@ pub struct Token {
     pub tenants: Vec<String>,
     pub rights: Vec<String>,
     #[serde(flatten)]
-    pub times: Option<TokenTimes>,
+    pub times: Option<TokenLifecycleTimestamps>,
 }
 
 // When a token was created, expires and was revoked. Tokens that are defined in a file have none of these times.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TokenTimes")]
-pub struct TokenTimes {
+pub struct TokenLifecycleTimestamps {
     pub created_at_ms: i64,
     pub expires_at_ms: Option<i64>,
     pub revoked_at_ms: Option<i64>,
@@ -176,7 +176,7 @@ pub struct TokenTimes {
 #[expect(missing_debug_implementations, reason = "it has a secret")]
 pub struct CreatedToken {
     #[serde(flatten)]
-    pub details: Token,
+    pub details: AccessTokenDetails,
     /// The secret, if this request has generated it. It is never shown again.
     pub token: Option<String>,
 }
@@ -184,7 +184,7 @@ pub struct CreatedToken {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ListedToken {
     #[serde(flatten)]
-    pub details: Token,
+    pub details: AccessTokenDetails,
     pub last_used_at_ms: Option<i64>,
     pub last_used_from: Option<String>,
 }
@@ -197,7 +197,7 @@ pub struct TokenList {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[expect(missing_debug_implementations, reason = "both fields together are a secret")]
 #[schemars(rename = "SessionRequest")]
-pub struct SessionRequest {
+pub struct CreateSessionRequest {
     pub code: String,
     pub verifier: String,
 }
@@ -205,7 +205,7 @@ pub struct SessionRequest {
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[expect(missing_debug_implementations, reason = "it has a secret")]
 #[schemars(rename = "Session")]
-pub struct Session {
+pub struct CreatedSessionToken {
     pub token: String,
     /// The lifetime of the session's token in seconds.
     pub expires_in: u64,
@@ -217,7 +217,7 @@ pub struct UsageReport {
     pub rows: Vec<UsageRow>,
     /// The tenant's limits. They are included only if the request names one tenant.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub limits: Option<Vec<Limit>>,
+    pub limits: Option<Vec<TenantLimitWithOrigin>>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -232,7 +232,7 @@ pub struct UsageRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<String>,
     #[serde(flatten)]
-    pub work: Work,
+    pub work: ServiceUsageCounters,
     /// Whether `profiles` is an estimate. It is an estimate if some pushes have not yet been counted in stored blocks, or if their block is
     /// damaged.
     pub is_estimate: bool,
@@ -246,7 +246,7 @@ pub struct UsageRow {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Work")]
-pub struct Work {
+pub struct ServiceUsageCounters {
     /// The number of acknowledged profiles, including those that were sent more than once.
     pub profiles: u64,
     /// The uncompressed size of the acknowledged profiles.
@@ -264,7 +264,7 @@ pub struct Work {
     pub query_rows: u64,
 }
 
-impl Work {
+impl ServiceUsageCounters {
     /// Adds the counters of `other`. For `last_refusal`, it keeps whichever is newer.
     pub fn add(&mut self, other: &Self) {
         self.profiles += other.profiles;
@@ -279,21 +279,21 @@ impl Work {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SenderList")]
-pub struct SenderList {
+pub struct RefusedSenderList {
     pub senders: Vec<RefusedSender>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RefusedSender {
     #[serde(flatten)]
-    pub sender: Sender,
+    pub sender: RefusedSenderKey,
     pub last_at_ms: i64,
     pub requests: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Sender")]
-pub struct Sender {
+pub struct RefusedSenderKey {
     pub token: String,
     pub address: String,
     pub tenant: String,
@@ -302,7 +302,7 @@ pub struct Sender {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ChangeList")]
-pub struct ChangeList {
+pub struct AdminChangeList {
     /// The changes, newest first.
     pub changes: Vec<AdminChange>,
 }
@@ -321,7 +321,7 @@ pub struct AdminChange {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Repair")]
-pub struct Repair {
+pub struct AdminRepairResponse {
     /// A description of the damage that was repaired, if there was any.
     pub repaired: Option<String>,
 }

@@ -11,12 +11,12 @@ pub struct RingReport {
     pub epoch: u64,
     /// The time of this response, in Unix milliseconds.
     pub now_ms: i64,
-    pub members: Vec<MemberReport>,
+    pub members: Vec<ClusterMemberReport>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MemberReport")]
-pub struct MemberReport {
+pub struct ClusterMemberReport {
     pub id: String,
     pub roles: Vec<String>,
     pub address: String,
@@ -41,12 +41,12 @@ pub struct MemberReport {
     pub shares: BTreeMap<String, f64>,
     /// The health that the member reports. Only the admin API includes it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub health: Option<Health>,
+    pub health: Option<ClusterMemberHealth>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ForgetForm")]
-pub struct ForgetForm {
+pub struct RemoveClusterMemberForm {
     pub id: String,
     /// Confirms that data may be lost. You must set it to remove a member that keeps its write-ahead log on a local disk, because no other
     /// server can recover that log.
@@ -57,7 +57,7 @@ pub struct ForgetForm {
 /// The health status that a member reports about itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Health")]
-pub struct Health {
+pub struct ClusterMemberHealth {
     pub version: String,
     pub directory_version: Option<u64>,
     /// A description of the member's problem. Empty if the member is healthy.
@@ -79,13 +79,13 @@ pub struct CompactorStatus {
     /// When the last round of retention and clean-up ended, in the same format as `last_merge_round_ms`.
     pub last_cleanup_round_ms: i64,
     #[serde(rename = "set_aside")]
-    pub excluded: Vec<ExcludedBlock>,
+    pub excluded: Vec<BlockExcludedFromMerging>,
 }
 
 /// A block that is excluded from merging. The server logs give the reason.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ExcludedBlock")]
-pub struct ExcludedBlock {
+pub struct BlockExcludedFromMerging {
     pub tenant: String,
     pub block: String,
 }

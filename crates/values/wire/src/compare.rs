@@ -1,6 +1,6 @@
 //! The request of `/api/v1/compare`.
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 pub struct CompareRequest {
     /// A profile type ID, or the short name of a kind of profile, such as `memory`.
     pub profile_type: String,
-    pub baseline: SideRequest,
-    pub candidate: SideRequest,
+    pub baseline: BaselineOrCandidateSelection,
+    pub candidate: BaselineOrCandidateSelection,
     #[serde(default)]
-    pub by: FunctionValue,
+    pub by: SelfOrTotalValue,
     /// The confidence level of the statistical test. With 0.95, the probability of reporting any change that is only noise is 5 %.
     pub confidence: Option<f64>,
     /// The smallest change to report, as a fraction of the baseline's total.
@@ -36,16 +36,16 @@ pub struct CompareRequest {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SideRequest")]
-pub struct SideRequest {
+pub struct BaselineOrCandidateSelection {
     /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     pub query: String,
     /// Overrides the request's `profile_type` for only the baseline or only the candidate. Both profile types must have the same unit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
-    pub from: Moment,
+    pub from: TimestampOrTimeExpression,
     /// The end of the range. Default: now.
-    pub until: Option<Moment>,
+    pub until: Option<TimestampOrTimeExpression>,
     /// Further time ranges to include, after the one given by `from` and `until`. Ranges must not overlap, and at most 400 are allowed in
     /// all. The limit on a query's length applies to each range separately, so you can compare a longer period in pieces.
     #[serde(default)]
@@ -55,15 +55,15 @@ pub struct SideRequest {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TimeRange {
-    pub from: Moment,
-    pub until: Moment,
+    pub from: TimestampOrTimeExpression,
+    pub until: TimestampOrTimeExpression,
 }
 
 /// A time such as `now-1h` or `2026-11-22T15:00:00Z`, or a Unix timestamp.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 #[schemars(rename = "Moment")]
-pub enum Moment {
+pub enum TimestampOrTimeExpression {
     Number(u64),
     Text(String),
 }

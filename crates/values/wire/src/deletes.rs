@@ -9,7 +9,7 @@ use ulid::Ulid;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "DeleteBody")]
-pub struct DeleteBody {
+pub struct DeleteProfilesRequestBody {
     /// A label selector for the profiles to delete. `{}` selects everything.
     pub selector: String,
     pub profile_type: Option<String>,
@@ -20,18 +20,18 @@ pub struct DeleteBody {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "DeleteList")]
-pub struct DeleteList {
+pub struct DeleteRequestList {
     /// The newest 1,000 delete requests.
-    pub deletes: Vec<DeleteStatus>,
+    pub deletes: Vec<DeleteRequestStatus>,
 }
 
 /// The status of a request to delete profiles.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "DeleteStatus")]
-pub struct DeleteStatus {
+pub struct DeleteRequestStatus {
     #[schemars(with = "String")]
     pub id: Ulid,
-    pub state: DeleteState,
+    pub state: DeleteRequestState,
     pub selector: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
@@ -56,20 +56,20 @@ pub struct DeleteStatus {
     /// Data that may match the delete request, but could not be removed. This field is not set before the request reaches the state
     /// `purging`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<Remaining>,
+    pub remaining: Option<DataRemainingAfterDeletion>,
     /// When an operator restored the deleted profiles from a backup. After that, the receipt no longer proves that they are deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undone_at_ms: Option<i64>,
     /// The record of what was removed. It is present once the delete request is done.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub receipt: Option<Receipt>,
+    pub receipt: Option<DeletionReceipt>,
 }
 
 /// The progress of a request to delete profiles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "DeleteState")]
-pub enum DeleteState {
+pub enum DeleteRequestState {
     /// The request is accepted, and waits for the ingesters to write the profiles in their memory to blocks.
     Accepted,
     /// The blocks that contain matching profiles are being rewritten without them.
@@ -83,7 +83,7 @@ pub enum DeleteState {
 /// The record of what a finished delete request has removed, and of what it could not remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Receipt")]
-pub struct Receipt {
+pub struct DeletionReceipt {
     #[serde(default)]
     pub format: u32,
     #[schemars(with = "String")]
@@ -106,26 +106,26 @@ pub struct Receipt {
     pub kept: Option<String>,
     /// Data that may match the delete request, but could not be removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<Remaining>,
+    pub remaining: Option<DataRemainingAfterDeletion>,
 }
 
 /// Data that may match a delete request, but is still stored and returned by queries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Remaining")]
-pub struct Remaining {
+pub struct DataRemainingAfterDeletion {
     /// Sentences that say what was kept and why.
     pub reason: String,
     /// A second delete request that would remove the hourly sums which this request kept. An hourly sum combines an hour of profiles from
     /// many processes. The field is absent if no hourly sums were kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub whole_hours: Option<WholeHours>,
+    pub whole_hours: Option<DeleteRequestForHourlySums>,
 }
 
 /// The selector and the time range for a second delete request, which removes the hourly sums that the first request kept. An hourly sum
 /// combines an hour of profiles from many processes. Removing it therefore also removes data that the first request did not match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WholeHours")]
-pub struct WholeHours {
+pub struct DeleteRequestForHourlySums {
     /// A label selector that matches only hourly sums, and no individual profiles. An hourly sum combines an hour of profiles from many
     /// processes.
     pub selector: String,

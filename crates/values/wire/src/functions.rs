@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "FunctionList")]
-pub struct FunctionList {
+pub struct FunctionSearchResponse {
     /// The matching functions, sorted by name.
-    pub functions: Vec<IndexedFunction>,
+    pub functions: Vec<FunctionSearchMatch>,
     /// True if more functions match than the limit allows.
     pub more: bool,
     /// The timestamps of the time series that give each function's share of its service's total. Empty unless the request sets `shares`.
@@ -19,14 +19,14 @@ pub struct FunctionList {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "IndexedFunction")]
-pub struct IndexedFunction {
+pub struct FunctionSearchMatch {
     pub name: String,
-    pub services: Vec<IndexedService>,
+    pub services: Vec<FunctionOccurrenceInService>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "IndexedService")]
-pub struct IndexedService {
+pub struct FunctionOccurrenceInService {
     pub service_name: String,
     pub profile_types: BTreeSet<String>,
     /// The source files of the function, at most eight.
@@ -52,22 +52,22 @@ pub struct FunctionTimeline {
     pub totals: Vec<i64>,
     /// The totals for each combination of group-by label values. Empty unless the request groups by a label.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<GroupTotals>,
-    pub functions: Vec<FunctionValues>,
+    pub groups: Vec<TotalsForGroupByValues>,
+    pub functions: Vec<FunctionValuesOverTime>,
     /// How many functions were found before the list was truncated to the requested limit.
     pub found: usize,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "GroupTotals")]
-pub struct GroupTotals {
+pub struct TotalsForGroupByValues {
     pub group: BTreeMap<String, String>,
     pub totals: Vec<i64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "FunctionValues")]
-pub struct FunctionValues {
+pub struct FunctionValuesOverTime {
     pub function: String,
     pub group: BTreeMap<String, String>,
     /// The function's self value at each timestamp: the sum of the samples whose innermost frame is the function. Inlined frames count.
@@ -77,7 +77,7 @@ pub struct FunctionValues {
     pub total: Vec<i64>,
 }
 
-impl FunctionList {
+impl FunctionSearchResponse {
     /// Merges the search result for another profile type, or for another part of the time range, into this one.
     pub fn merge(&mut self, other: Self) {
         self.more |= other.more;

@@ -31,7 +31,7 @@ pub fn to_urlencoded_form(parameters: &impl Serialize) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Part")]
-pub enum Part {
+pub enum OptionalReportPart {
     Series,
     Sums,
     Functions,
@@ -44,7 +44,7 @@ pub enum Part {
     Places,
 }
 
-impl Part {
+impl OptionalReportPart {
     /// The value of the parameter `include`.
     pub fn name(self) -> String {
         json!(self).as_str().unwrap_or_default().to_owned()
@@ -54,7 +54,7 @@ impl Part {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 #[schemars(rename = "ReadingsParameters")]
-pub struct ReadingsParameters {
+pub struct ProfileReportParameters {
     /// The profiles to read, as `type{selector}`. The type is a profile type ID, a part of such an ID, or a short name such as `memory`. If
     /// you omit the type and only one kind of profile exists, that kind is used. Otherwise the default is `cpu` or `wall`.
     pub query: String,
@@ -64,7 +64,7 @@ pub struct ReadingsParameters {
     pub until: String,
     pub group_by: Vec<String>,
     /// The optional parts to include in the report. Repeat the parameter, or separate the parts with commas.
-    #[schemars(with = "Vec<Part>")]
+    #[schemars(with = "Vec<OptionalReportPart>")]
     pub include: Vec<String>,
     /// The time between two points, in seconds or as a duration such as `15s`. A series may have at most 11,000 points. The series of all
     /// groups or functions may have at most 2,000,000 values together.
@@ -87,14 +87,14 @@ pub struct ReadingsParameters {
     #[schemars(with = "u32")]
     pub max_nodes: String,
     #[serde(flatten)]
-    pub samples: SampleParameters,
+    pub samples: SampleFilterParameters,
 }
 
 /// The parameters that restrict a query to some of the samples.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 #[schemars(rename = "SampleParameters")]
-pub struct SampleParameters {
+pub struct SampleFilterParameters {
     pub profile_id: Vec<String>,
     /// Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates.
     pub span_id: Vec<String>,
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn lists_repeat_and_other_parameters_take_their_first_value() {
         let pairs = url::form_urlencoded::parse(b"limit=3&function=a%26b&limit=4&function=&spanId=7&other=1");
-        let parameters: ReadingsParameters = parameters_from_pairs(&Vec::from_iter(pairs.into_owned()));
+        let parameters: ProfileReportParameters = parameters_from_pairs(&Vec::from_iter(pairs.into_owned()));
         assert_eq!(to_urlencoded_form(&parameters), "function=a%26b&function=&limit=3&spanId=7");
     }
 }

@@ -21,7 +21,7 @@ pub struct RefusalList<R = String> {
     pub discarded: Vec<Refusal<R>>,
     /// The refusals of the last hour, summarised by service and reason, newest first.
     #[serde(default)]
-    pub recent: Vec<RefusalSummary>,
+    pub recent: Vec<PushRefusalSummary>,
     /// The number of distributors that did not respond. Their refusals are missing from the lists.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
@@ -43,7 +43,7 @@ pub struct Refusal<R = String> {
 /// refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RefusalSummary")]
-pub struct RefusalSummary {
+pub struct PushRefusalSummary {
     pub time_ms: i64,
     pub reason: String,
     /// The service that sent the profiles. Empty if the server could not determine it.
@@ -68,10 +68,10 @@ pub enum PushOutcome {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "CostList")]
-pub struct CostList {
+pub struct IngestionTotalsByService {
     /// The ingestion totals of each service, sorted by bytes with the largest first. Services beyond the first 10,000 are added up under
     /// the name `other`.
-    pub services: Vec<Cost>,
+    pub services: Vec<ServiceIngestionTotals>,
     /// The number of distributors that did not respond. Their counts are missing from the list.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
@@ -80,7 +80,7 @@ pub struct CostList {
 /// The ingestion totals of one service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Cost")]
-pub struct Cost {
+pub struct ServiceIngestionTotals {
     pub service_name: String,
     /// Profiles that were passed on to ingesters.
     pub profiles: u64,
@@ -95,15 +95,15 @@ pub struct Cost {
 /// The numbers of services, series and label values that tenants are currently pushing.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Cardinality")]
-pub struct Cardinality {
-    pub services: ActiveCount,
-    pub series: ActiveCount,
+pub struct IngestionCardinalityReport {
+    pub services: ActiveCountWithLimit,
+    pub series: ActiveCountWithLimit,
     /// The number of additional series that differ from another series only in per-thread or similar labels, such as `thread.id`.
     pub thread_series: usize,
     /// The number of series whose profiles have no samples, such as those of idle processes.
     pub empty_series: usize,
     /// Up to 256 label names, those with the most values first.
-    pub labels: Vec<LabelCount>,
+    pub labels: Vec<DistinctLabelValueCount>,
     /// The number of distributors that did not respond. Their counts are missing from the result.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
@@ -111,7 +111,7 @@ pub struct Cardinality {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ActiveCount")]
-pub struct ActiveCount {
+pub struct ActiveCountWithLimit {
     pub active: usize,
     /// The configured limit for the number in `active`. 0 means no limit, in which case the server stops counting at 2,000,000.
     pub limit: usize,
@@ -120,7 +120,7 @@ pub struct ActiveCount {
 /// The number of distinct values of one label, including values that were refused or left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LabelCount")]
-pub struct LabelCount {
+pub struct DistinctLabelValueCount {
     pub name: String,
     pub values: u64,
     /// Whether `values` is an estimate. Numbers above 10,000 are estimates, typically within 2 %.

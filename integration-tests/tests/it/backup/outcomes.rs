@@ -174,7 +174,7 @@ async fn one_run_with_a_wrong_clock_neither_removes_snapshots_nor_stops_their_re
         command.arg(format!("--storage.filesystem.dir={}", server.data_folder().display()));
         command.arg(format!("--backup.filesystem.dir={}", to.path().display()));
         command.env("LD_PRELOAD", &library).env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("NO_FAKE_STAT", "1");
-        command.env("FAKETIME", format!("{:+}", day * 86_400 + tools::clock_shift_s()));
+        command.env("FAKETIME", format!("{:+}", day * 86_400 + tools::faked_clock_offset_seconds()));
         let output = command.output().await?;
         ensure!(output.status.success(), "day {day}: {output:?}");
         anyhow::Ok(list_times(&folder(to.path())).await?.len())

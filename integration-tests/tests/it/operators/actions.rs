@@ -138,7 +138,7 @@ impl Installation {
         for profile in profiles {
             let Profile { number, service, pod, age_days, is_in_first_half } = *profile;
             let time_ms = self.hour_ms(age_days) + i64::from(!is_in_first_half) * HALF_HOUR_MS + number * 1000;
-            let cpu = ProfileBuilder::cpu().stack(&format!("f{number}"), &[number * 10_000_000]);
+            let cpu = ProfileBuilder::cpu().add_sample(&format!("f{number}"), &[number * 10_000_000]);
             let bytes = cpu.time_ns(time_ms * 1_000_000).duration_ns(1_000_000_000).gzip();
             let labels = [("__name__", "process_cpu"), ("service_name", service), ("pod", pod)];
             let answer = push(&self.as_tenant(name), &push_request(&labels, vec![(bytes, "")])).await?;

@@ -46,10 +46,10 @@ impl Load {
     ) -> anyhow::Result<()> {
         let quarter = duration * SECOND_NS / 4;
         let profile = || {
-            let work = ProfileBuilder::cpu().sample("main;work", &[quarter], |sample| {
+            let work = ProfileBuilder::cpu().add_sample_with_labels("main;work", &[quarter], |sample| {
                 sample.label("handler", "cart");
             });
-            work.stack("main;rest", &[3 * quarter]).duration_ns(duration * SECOND_NS)
+            work.add_sample("main;rest", &[3 * quarter]).duration_ns(duration * SECOND_NS)
         };
         self.push("process_cpu", pod, time.step_by(interval as usize).map(|at| (at, profile()))).await
     }
@@ -184,8 +184,8 @@ async fn one_core_has_the_rate_of_one_core_in_every_rhythm() -> anyhow::Result<(
 /// Builds a heap profile in which the function `cache` holds `cache` bytes, and the function `load` holds `load` bytes for the handler
 /// `export`.
 fn heap(cache: i64, load: i64) -> ProfileBuilder {
-    let profile = ProfileBuilder::heap().stack("main;cache", &[1, 1, cache.min(1), cache]);
-    profile.sample("main;load", &[0, 0, load.min(1), load], |sample| {
+    let profile = ProfileBuilder::heap().add_sample("main;cache", &[1, 1, cache.min(1), cache]);
+    profile.add_sample_with_labels("main;load", &[0, 0, load.min(1), load], |sample| {
         sample.label("handler", "export");
     })
 }
@@ -225,7 +225,7 @@ async fn what_is_absent_from_a_push_of_a_state_is_zero() -> anyhow::Result<()> {
     }
 
     let waiting =
-        ProfileBuilder::new(&[("goroutine", "count")]).stack("main.serve;runtime.selectgo;runtime.gopark", &[7]);
+        ProfileBuilder::new(&[("goroutine", "count")]).add_sample("main.serve;runtime.selectgo;runtime.gopark", &[7]);
     shop.push("goroutine", "a", [(1, waiting)].into_iter()).await?;
     let own = r#"flamelake_function_self_value{profile_type=~"goroutine:.+",function=~".+"}"#;
     shop.expect("", own, 10, &[("a main.serve", 7.0)]).await?;
@@ -257,7 +257,7 @@ async fn trends_are_for_states_and_rates_for_amounts() -> anyhow::Result<()> {
 
     let declared = [("__name__", "pool"), ("service_name", "shop"), ("pod", "a"), ("__states__", "open")];
     let pool = |at: i64| {
-        let profile = ProfileBuilder::new(&[("open", "count"), ("opened", "count")]).stack("main", &[at, 60]);
+        let profile = ProfileBuilder::new(&[("open", "count"), ("opened", "count")]).add_sample("main", &[at, 60]);
         (profile.time_ns((shop.base + at) * SECOND_NS).gzip(), "")
     };
     push(&shop.client, &push_request(&declared, vec![pool(540), pool(600)])).await??;

@@ -2,11 +2,11 @@
 
 use clap::Args;
 use flamelake_analysis::moment::parse_duration_ms;
-use flamelake_client::selector::{build_selector, replace_matchers};
+use flamelake_client::selector::{build_label_selector, override_label_matchers};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::time::Zone;
 use crate::time::range;
 
@@ -35,7 +35,7 @@ impl BaselineArgs {
         if let Some(text) = &self.against {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
             let found = parse_against(text, query, times, now_ms, Zone::local());
-            return found.map_err(|error| ExitError::usage_error(format!("--against: {error}")));
+            return found.map_err(|error| ErrorWithExitCode::usage_error(format!("--against: {error}")));
         }
         let [start, end] = times;
         let times = match (&self.base_from, &self.base_until) {
@@ -44,7 +44,7 @@ impl BaselineArgs {
             _ => [start.saturating_sub(end - start), start.saturating_sub(1)],
         };
         let query = match &self.base_query {
-            Some(words) => build_selector([words.as_str()]).map_err(ExitError::usage_error)?,
+            Some(words) => build_label_selector([words.as_str()]).map_err(ErrorWithExitCode::usage_error)?,
             None => query.to_owned(),
         };
         Ok((query, times))
@@ -66,7 +66,7 @@ fn parse_against(
     if let Ok(start) = zone.parse(text, now_ms) {
         return Ok((query.to_owned(), [start, start + (times[1] - times[0])]));
     }
-    Ok((replace_matchers(query, &build_selector([text])?)?, times))
+    Ok((override_label_matchers(query, &build_label_selector([text])?)?, times))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use clap::Args;
 use flamelake_analysis::compare::{Comparison, ExcessiveSlowdown, SlowdownCheckOutcome, format_change};
 
 use super::percent;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::output::terminal::{escape_line_breaks, print_to_stderr};
 
 /// The flags that define which cost increase counts as a regression.
@@ -35,20 +35,20 @@ impl GateArgs {
     /// that carries the exit code.
     pub(crate) fn decide(&self, found: &Comparison) -> anyhow::Result<Vec<String>> {
         let Some(most) = self.fail_over else { return Ok(Vec::new()) };
-        let outcome = found.describe_growth_check(most / 100.0, str::to_owned);
-        match found.check_growth_limit(most / 100.0) {
+        let outcome = found.describe_cost_growth_check(most / 100.0, str::to_owned);
+        match found.check_cost_growth_limit(most / 100.0) {
             SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
                 let growth = growth * 100.0;
                 let same = if self.same_load { "load" } else { "work" };
                 let caveat = if found.tested == 0 { "; with so few profiles, chance was not ruled out" } else { "" };
-                bail!(ExitError::Check(match function {
+                bail!(ErrorWithExitCode::Check(match function {
                     Some(function) => format!(
                         "the cost of {function} grew by {growth:.2} % of the baseline's total for the same {same}, more than {most} %{caveat}"
                     ),
                     None => format!("the total grew by {growth:.2} % for the same load, more than {most} %{caveat}"),
                 }));
             }
-            undecided if undecided.is_undecided() && self.fail_undecided => bail!(ExitError::Empty(outcome)),
+            undecided if undecided.is_undecided() && self.fail_undecided => bail!(ErrorWithExitCode::Empty(outcome)),
             _ => {}
         }
         let work = found.work_change.zip(found.total_change).filter(|(work, total)| work.min(*total) * 100.0 > most);

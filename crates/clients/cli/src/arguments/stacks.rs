@@ -3,7 +3,7 @@
 use clap::Args;
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Filter of stacks")]
@@ -52,6 +52,6 @@ impl StackArgs {
         terms.extend(self.own.then(|| "own".to_owned()));
         terms
             .extend(flags.iter().flat_map(|(word, values)| values.iter().map(|value| format_filter_term(word, value))));
-        StackFilter::parse(&terms.join(" ")).map_err(|error| ExitError::usage_error(error.message))
+        StackFilter::parse(&terms.join(" ")).map_err(|error| ErrorWithExitCode::usage_error(error.message))
     }
 }

@@ -11,7 +11,7 @@ use axum::http::Method;
 use clap::Subcommand;
 
 use self::api::ApiArgs;
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Admin {
@@ -59,10 +59,10 @@ impl Admin {
             }
             Self::Repair(args) => {
                 match args.open()?.call(Method::POST, &["repair"], &[], None).await?["repaired"].as_str() {
-                    Some(damage) => print(&format!(
+                    Some(damage) => print_to_stdout(&format!(
                         "repaired, because {damage}: check the tenants, their retention and the tokens\n"
                     )),
-                    None => print("the tenants and tokens are stored whole\n"),
+                    None => print_to_stdout("the tenants and tokens are stored whole\n"),
                 }
             }
         }

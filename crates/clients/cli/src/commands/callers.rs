@@ -2,7 +2,7 @@
 
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 
 use crate::function_choice::FunctionArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -28,11 +28,11 @@ impl Callers {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
         let (function, others) = &self.function.find(view, queries).await?;
-        let request = ReadingsRequest {
-            include: vec![Part::Callers],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Callers],
             functions: vec![function.clone()],
             depth: Some(self.depth),
-            ..queries.base_readings_request()
+            ..queries.new_cost_report_request()
         };
         let report = view.fetch_report(queries, &request).await?;
         let table = || {

@@ -20,13 +20,13 @@ use flamelake_client::push;
 use flamelake_client::{CallError, Client, ClientOptions};
 use flamelake_config::parse_duration;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use flamelake_runtime::stop_signal;
-use flamelake_telemetry::encode;
+use flamelake_runtime::wait_for_sigterm_or_sigint;
+use flamelake_telemetry::encode_metrics_as_text;
 use prometheus::Registry;
 use prost::Message as _;
 use tokio::net::TcpListener;
 
-use crate::output::terminal::{print, print_error};
+use crate::output::terminal::{print_error, print_to_stdout};
 use crate::target::Target;
 
 const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
@@ -86,13 +86,13 @@ impl Canary {
             let listener = listen(address).await?;
             let routes = Router::new().route("/healthz", get(async || "ok\n")).route(
                 "/metrics",
-                get(move || ready(encode(&registry).unwrap_or_else(|error| format!("# {error}\n")))),
+                get(move || ready(encode_metrics_as_text(&registry).unwrap_or_else(|error| format!("# {error}\n")))),
             );
             tokio::spawn(async move { axum::serve(listener, routes).await });
         }
         let outcome = tokio::select! {
             outcome = self.rounds(&prober) => outcome,
-            signal = stop_signal() => signal.map(|_| ()).context("cannot install the signal handlers"),
+            signal = wait_for_sigterm_or_sigint() => signal.map(|_| ()).context("cannot install the signal handlers"),
         };
         if let Some(url) = &self.then_post {
             // If the `--then-post` request fails, only print the error. The exit code must show whether the test profile was read back.
@@ -107,7 +107,7 @@ impl Canary {
         if self.once {
             let pushed = prober.push().await?;
             prober.read(&pushed, Age::New).await?;
-            return print("pushed a profile and found it with a query\n");
+            return print_to_stdout("pushed a profile and found it with a query\n");
         }
         let mut waiting: VecDeque<PushedProfile> = VecDeque::new();
         loop {
@@ -234,7 +234,7 @@ impl Prober {
         };
         let began = self.clock.monotonic();
         loop {
-            let answer = self.queries.call::<SelectMergeStacktracesResponse>(QUERY, &request).await;
+            let answer = self.queries.call_connect_method::<SelectMergeStacktracesResponse>(QUERY, &request).await;
             let (fault, may_recover) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
                 Ok(found) if found == value => break,
                 Ok(0) => (Fault::Missing { age, at_ms }, true),

@@ -11,7 +11,7 @@ use flamelake_runtime::clock::SystemClock;
 
 use super::CliCommand;
 use crate::hints::open_queries;
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 use crate::target::ServerFlags;
 
 /// How long to wait for the server, while the user is waiting at the prompt.
@@ -57,7 +57,7 @@ impl Complete {
                 .unwrap_or(Ok(Vec::new()))?,
         };
         let fits = |one: &&String| one.starts_with(current) && is_plain(one);
-        print(&found.iter().filter(fits).map(|one| format!("{one}\n")).collect::<String>())
+        print_to_stdout(&found.iter().filter(fits).map(|one| format!("{one}\n")).collect::<String>())
     }
 }
 

@@ -17,8 +17,8 @@ use object::Object as _;
 use serde_json::json;
 
 use super::push::list_files;
-use crate::output::rows::{Format, Rows};
-use crate::output::terminal::{escape_line_breaks, print, print_to_stderr};
+use crate::output::rows::{CliOutputFormat, Rows};
+use crate::output::terminal::{escape_line_breaks, print_to_stderr, print_to_stdout};
 use crate::target::Target;
 use crate::time::format_utc as show_time;
 
@@ -62,7 +62,7 @@ pub(crate) struct Upload {
 pub(crate) struct List {
     /// Output format.
     #[arg(long, value_enum, ignore_case = true, default_value_t)]
-    output: Format,
+    output: CliOutputFormat,
     #[command(flatten)]
     target: Target,
 }
@@ -83,7 +83,9 @@ impl Debuginfo {
             Self::Delete(delete) => {
                 let request = v1::DeleteDebuginfoRequest { gnu_build_id: delete.build_id };
                 let client = delete.target.client()?;
-                client.call::<v1::DeleteDebuginfoResponse>(&format!("{SERVICE}/DeleteDebuginfo"), &request).await?;
+                client
+                    .call_connect_method::<v1::DeleteDebuginfoResponse>(&format!("{SERVICE}/DeleteDebuginfo"), &request)
+                    .await?;
                 Ok(())
             }
         }
@@ -132,11 +134,11 @@ impl Upload {
             match self.send(&client, candidate, &parts).await {
                 Ok(Outcome::Stored(text)) => {
                     stored += 1;
-                    print(&format!("{name}: {text}\n"))?;
+                    print_to_stdout(&format!("{name}: {text}\n"))?;
                 }
                 Ok(Outcome::Skipped(text)) => {
                     skipped += 1;
-                    print(&format!("{name}: {text}\n"))?;
+                    print_to_stdout(&format!("{name}: {text}\n"))?;
                 }
                 Err(error) if candidates.len() == 1 => return Err(error.context(name.to_string())),
                 Err(error) if concerns_all_files(&error) => {
@@ -153,7 +155,7 @@ impl Upload {
         let counts = format!("{stored} stored, {skipped} skipped, {refused} refused");
         ensure!(refused == 0, counts);
         let is_one_file = candidates.len() == 1 && !self.files[0].is_dir();
-        if is_one_file { Ok(()) } else { print(&format!("{counts}\n")) }
+        if is_one_file { Ok(()) } else { print_to_stdout(&format!("{counts}\n")) }
     }
 
     fn list_candidates(&self) -> Vec<Candidate> {
@@ -233,11 +235,11 @@ impl Upload {
         let id = metadata.gnu_build_id.clone();
         let request = v1::ShouldInitiateUploadRequest { file: Some(metadata) };
         let answer: v1::ShouldInitiateUploadResponse =
-            client.call(&format!("{SERVICE}/ShouldInitiateUpload"), &request).await?;
+            client.call_connect_method(&format!("{SERVICE}/ShouldInitiateUpload"), &request).await?;
         let path = format!("{SERVICE}/Upload/{id}");
         let mut offset = 0;
         if !answer.should_initiate_upload {
-            let begun = if self.resume { client.upload_offset(&path).await? } else { None };
+            let begun = if self.resume { client.fetch_uploaded_byte_count(&path).await? } else { None };
             let Some(begun) = begun else { return Ok(Outcome::Skipped(format!("{id}: {}", answer.reason))) };
             offset = usize::try_from(begun)?.min(bytes.len());
         }
@@ -251,7 +253,9 @@ impl Upload {
         }
         bar.finish_and_clear();
         let request = v1::UploadFinishedRequest { gnu_build_id: id.clone() };
-        client.call::<v1::UploadFinishedResponse>(&format!("{SERVICE}/UploadFinished"), &request).await?;
+        client
+            .call_connect_method::<v1::UploadFinishedResponse>(&format!("{SERVICE}/UploadFinished"), &request)
+            .await?;
         Ok(Outcome::Stored(format!("{id}: uploaded")))
     }
 }
@@ -281,7 +285,8 @@ impl List {
     async fn run(self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         let request = v1::ListDebuginfoRequest {};
-        let answer: v1::ListDebuginfoResponse = client.call(&format!("{SERVICE}/ListDebuginfo"), &request).await?;
+        let answer: v1::ListDebuginfoResponse =
+            client.call_connect_method(&format!("{SERVICE}/ListDebuginfo"), &request).await?;
         let mut rows = Rows::new(&["build_id", "name", "state", "bytes", "finished", "used", "note"]);
         let mut table =
             format!("{:<40}  {:<9}  {:>13}  {:<19}  USED  NAME\n", "BUILD ID", "STATE", "BYTES", "FINISHED");
@@ -309,7 +314,7 @@ impl List {
                 json!(note),
             ]);
         }
-        print(&rows.text(self.output).unwrap_or(table))
+        print_to_stdout(&rows.text(self.output).unwrap_or(table))
     }
 }
 

@@ -19,7 +19,7 @@ use self::fleet::SLOW_TRACE;
 use self::profiles::Generator;
 use super::ui::{FileServer, ServerCommandBuilder};
 use crate::desktop::{open_browser, wait_for_stop_signal};
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 
 const HISTORY_MS: i64 = 3 * DAY_MS;
 /// Length of the most recent part of the history, which has one profile per minute. Older data has one profile per five
@@ -47,7 +47,7 @@ impl Demo {
     }
 
     async fn serve(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
-        print(&format!("{BANNER}\nWriting three days of a small shop…\n"))?;
+        print_to_stdout(&format!("{BANNER}\nWriting three days of a small shop…\n"))?;
         let mut server = FileServer::start(server, self.port).await?;
         let clock = SystemClock::shared();
         let client = Client::new(&ClientOptions { url: server.url.clone(), ..ClientOptions::default() })?;
@@ -59,11 +59,11 @@ impl Demo {
         push(&client, &generator, [end_ms - HISTORY_MS, end_ms - DETAILED_MS], 5 * MINUTE_MS).await?;
         push(&client, &generator, [end_ms - DETAILED_MS, end_ms], MINUTE_MS).await?;
         for finding in client.refresh_findings("", end_ms - HISTORY_MS).await?.findings {
-            print(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
+            print_to_stdout(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
         }
-        print(&format!("  lock: open the service checkout\n  slow trace: search for {SLOW_TRACE}\n"))?;
+        print_to_stdout(&format!("  lock: open the service checkout\n  slow trace: search for {SLOW_TRACE}\n"))?;
         let page = format!("{}/?from=now-6h", server.url);
-        print(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
+        print_to_stdout(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
         if !self.no_browser {
             open_browser(&page);
         }

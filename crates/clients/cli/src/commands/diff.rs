@@ -3,20 +3,20 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::compare::{CompareOptions, Comparison};
-use flamelake_client::compare::compare;
-use flamelake_model::function_series::FunctionValue;
+use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
+use flamelake_client::compare::compare_baseline_with_candidate_on_server;
+use flamelake_model::function_series::SelfOrTotalValue;
 
 use crate::arguments::SeriesArgs;
 use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
 use crate::arguments::stacks::StackArgs;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, open_baseline, open_queries, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, rows, show_notes, summary, table};
-use crate::output::rows::Format;
-use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
+use crate::output::rows::CliOutputFormat;
+use crate::output::terminal::{Screen, print_drawn, print_to_stderr, print_to_stdout};
 use crate::target::Target;
 use crate::time::range;
 
@@ -112,15 +112,15 @@ impl Diff {
             .await
             .with_stack_filter(self.stacks.filter()?);
         let base = open_baseline(&queries, base_query, base_times).await;
-        let options = CompareOptions {
-            by: if self.by == By::Own { FunctionValue::Own } else { FunctionValue::Total },
+        let options = ProfileComparisonOptions {
+            by: if self.by == By::Own { SelfOrTotalValue::Own } else { SelfOrTotalValue::Total },
             confidence: self.confidence / 100.0,
             change_min: self.min_change / 100.0,
             limit: LIMIT,
             same_load: self.gate.same_load,
             all_functions: false,
         };
-        let Some((types, found)) = compare(&base, &queries, &options).await? else {
+        let Some((types, found)) = compare_baseline_with_candidate_on_server(&base, &queries, &options).await? else {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
@@ -128,7 +128,7 @@ impl Diff {
                 self.gate.fail_over.is_none() || self.fail_if_empty,
                 "the growth limit of --fail-over was not checked: {nothing}"
             );
-            bail!(ExitError::Empty(nothing));
+            bail!(ErrorWithExitCode::Empty(nothing));
         };
         let screen = Screen::for_stdout();
         let text = self.text(found.clone(), &screen)?;
@@ -137,7 +137,7 @@ impl Diff {
                 print_drawn(&(heading(&types, &base, &queries, &screen) + &text))?
             }
             DiffFormat::Table => print_drawn(&text)?,
-            _ => print(&text)?,
+            _ => print_to_stdout(&text)?,
         }
         // Print the summary to standard error, so that it appears in a CI log even if the output is redirected to a
         // file.
@@ -154,7 +154,7 @@ impl Diff {
         let rows_max = self.rows.or_else(|| screen.rows(LINES)).unwrap_or(ROWS);
         Ok(match self.output {
             DiffFormat::Json => serde_json::to_string_pretty(&found)? + "\n",
-            DiffFormat::Csv => rows(&found.changed).text(Format::Csv).unwrap_or_default(),
+            DiffFormat::Csv => rows(&found.changed).text(CliOutputFormat::Csv).unwrap_or_default(),
             DiffFormat::Table => table(&found, rows_max, screen),
             DiffFormat::Markdown | DiffFormat::Svg => {
                 found.changed.truncate(rows_max);
@@ -168,7 +168,7 @@ impl Diff {
     /// pass without data.
     fn check_tested(&self, found: &Comparison) -> anyhow::Result<()> {
         if found.tested == 0 && self.fail_if_empty {
-            bail!(ExitError::Empty(
+            bail!(ErrorWithExitCode::Empty(
                 "there are too few profiles to test any function, and --fail-if-empty is set".to_owned()
             ));
         }
@@ -187,7 +187,9 @@ impl Diff {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_analysis::compare::{Change, SameWork, Side, UntestedFunction};
+    use flamelake_analysis::compare::{
+        BaselineOrCandidateTotals, CostChangeAtEqualLoad, FunctionCostChange, UntestedFunction,
+    };
 
     use super::*;
 
@@ -202,7 +204,7 @@ mod tests {
     }
 
     fn found() -> Comparison {
-        let change = |function: &str, change: f64| Change {
+        let change = |function: &str, change: f64| FunctionCostChange {
             function: function.to_owned(),
             baseline: 0.1,
             candidate: 0.1 + change,
@@ -212,7 +214,7 @@ mod tests {
             relative: Some(change * 10.0),
             p: 0.0001,
             p_adjusted: 0.001,
-            same_work: SameWork {
+            same_work: CostChangeAtEqualLoad {
                 change,
                 low: change - 0.001,
                 high: change + 0.001,
@@ -223,7 +225,11 @@ mod tests {
                 after: format!("{:.3} cores", 0.1 + change),
             },
         };
-        let side = |profiles, text: &str| Side { profiles, text: text.to_owned(), ..Side::default() };
+        let side = |profiles, text: &str| BaselineOrCandidateTotals {
+            profiles,
+            text: text.to_owned(),
+            ..BaselineOrCandidateTotals::default()
+        };
         Comparison {
             confidence: 0.95,
             baseline: side(20, "1.00 cores"),

@@ -6,14 +6,14 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use flamelake_analysis::finding::{FindingKind, FindingList};
 use flamelake_client::Client;
-use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest, evidence_link_parameters};
+use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest, finding_page_url_parameters};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::rows;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::output::findings::{finding, finding_rows};
-use crate::output::rows::Format;
-use crate::output::terminal::{Screen, print, print_drawn};
+use crate::output::rows::CliOutputFormat;
+use crate::output::terminal::{Screen, print_drawn, print_to_stdout};
 use crate::target::Target;
 use crate::time::{self, Zone};
 
@@ -48,7 +48,7 @@ pub(crate) struct Findings {
     restore: Option<String>,
     /// Output format. JSON is the server's whole answer, as one object.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
-    output: Format,
+    output: CliOutputFormat,
     /// End with exit code 3 if there are no findings.
     #[arg(long)]
     fail_if_empty: bool,
@@ -61,7 +61,7 @@ impl Findings {
         let client = self.target.client()?;
         let list = match self.dismiss.as_ref().or(self.restore.as_ref()) {
             Some(id) => {
-                let changed = client.set_dismissed(id.trim(), self.dismiss.is_some()).await?;
+                let changed = client.set_finding_dismissed(id.trim(), self.dismiss.is_some()).await?;
                 let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
                 // Also request the list of the service's findings. Only that response contains the resource prices on which the cost
                 // estimates are based.
@@ -70,12 +70,14 @@ impl Findings {
             None => self.list(&client).await?,
         };
         match self.output {
-            Format::Table => print_drawn(&self.draw(&list, &client))?,
-            Format::Json => print(&(serde_json::to_string_pretty(&list)? + "\n"))?,
-            Format::Csv => print(&finding_rows(&list.findings).text(Format::Csv).unwrap_or_default())?,
+            CliOutputFormat::Table => print_drawn(&self.draw(&list, &client))?,
+            CliOutputFormat::Json => print_to_stdout(&(serde_json::to_string_pretty(&list)? + "\n"))?,
+            CliOutputFormat::Csv => {
+                print_to_stdout(&finding_rows(&list.findings).text(CliOutputFormat::Csv).unwrap_or_default())?
+            }
         }
         if self.fail_if_empty && list.findings.is_empty() {
-            bail!(ExitError::Empty("there are no findings, and --fail-if-empty is set".to_owned()));
+            bail!(ErrorWithExitCode::Empty("there are no findings, and --fail-if-empty is set".to_owned()));
         }
         Ok(())
     }
@@ -85,10 +87,10 @@ impl Findings {
         if let Some(from) = &self.refresh {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
             let from_ms = time::parse_time_ms(from, now_ms)
-                .map_err(|error| ExitError::usage_error(format!("--refresh: {error}")))?;
+                .map_err(|error| ErrorWithExitCode::usage_error(format!("--refresh: {error}")))?;
             client.refresh_findings(&service, from_ms).await?;
         }
-        let limit = self.rows.unwrap_or(if self.output == Format::Table { ROWS } else { FINDINGS_MAX });
+        let limit = self.rows.unwrap_or(if self.output == CliOutputFormat::Table { ROWS } else { FINDINGS_MAX });
         let kind = self.kind.as_deref().unwrap_or_default().to_ascii_lowercase();
         Ok(client.findings(&FindingsRequest { service, kind, all: self.all, limit }).await?)
     }
@@ -96,7 +98,7 @@ impl Findings {
     fn draw(&self, list: &FindingList, client: &Client) -> String {
         let screen = Screen::for_stdout();
         let zone = Zone::local();
-        let draw = |one| finding(one, &self.target.link(client, &evidence_link_parameters(one)), zone, &screen);
+        let draw = |one| finding(one, &self.target.link(client, &finding_page_url_parameters(one)), zone, &screen);
         let mut parts: Vec<String> = list.findings.iter().map(draw).collect();
         if list.total > list.findings.len() {
             parts.push(screen.more_rows(list.total - list.findings.len()));

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 
 use crate::arguments::SeriesArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -35,10 +35,10 @@ pub(crate) struct Flamegraph {
 impl Flamegraph {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
-        let request = ReadingsRequest {
-            include: vec![Part::Callees],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Callees],
             depth: Some(self.depth),
-            ..queries.base_readings_request()
+            ..queries.new_cost_report_request()
         };
         let report = view.fetch_report(queries, &request).await?;
         if let Some(file) = &self.html {

@@ -16,10 +16,10 @@ use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
 use crate::arguments::stacks::StackArgs;
 use crate::desktop::wait_for_stop_signal;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::output::comparison::{draw_gate, show_notes};
 use crate::output::html::HtmlPage;
-use crate::output::terminal::{Screen, escape_line_breaks, print, print_drawn, print_to_stderr};
+use crate::output::terminal::{Screen, escape_line_breaks, print_drawn, print_to_stderr, print_to_stdout};
 use crate::target::Target;
 
 /// Maximum number of functions in a table.
@@ -95,7 +95,7 @@ impl Gate {
         self.print(report.clone())?;
         let Some(deciding) = report.find_worst_comparison() else {
             let outcome = report.describe_overall_outcome(str::to_owned);
-            ensure!(!self.fail_undecided, ExitError::Empty(outcome));
+            ensure!(!self.fail_undecided, ErrorWithExitCode::Empty(outcome));
             print_to_stderr(&outcome);
             return Ok(());
         };
@@ -114,13 +114,13 @@ impl Gate {
         match self.output {
             GateFormat::Json => {
                 report
-                    .describe_inputs(str::to_owned)
+                    .describe_files_and_unjudged_benchmarks(str::to_owned)
                     .iter()
                     .for_each(|fact| print_to_stderr(&escape_line_breaks(fact)));
                 let nothing = Comparison::default();
                 let document =
                     GateDocument { deciding: report.find_worst_comparison().unwrap_or(&nothing), report: &report };
-                print(&(serde_json::to_string_pretty(&document)? + "\n"))
+                print_to_stdout(&(serde_json::to_string_pretty(&document)? + "\n"))
             }
             GateFormat::Table => print_drawn(&draw_gate(&report, ROWS, &Screen::for_stdout())),
             GateFormat::Markdown => {
@@ -128,7 +128,7 @@ impl Gate {
                     benchmark.comparison.changed.truncate(ROWS);
                     benchmark.comparison.unjudged.truncate(ROWS);
                 }
-                print(&report.to_markdown())
+                print_to_stdout(&report.to_markdown())
             }
         }
     }

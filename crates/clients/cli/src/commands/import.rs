@@ -27,7 +27,7 @@ use self::job::Job;
 use self::plan::units;
 use self::progress_file::ProgressFile;
 use self::source::Source;
-use crate::output::terminal::{print, print_to_stderr};
+use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::state_folder::user_state_folder;
 use crate::target::Target;
 use crate::target::secret;
@@ -122,7 +122,7 @@ impl Import {
         }
         let job = Job { source, has_readings, target, parallel, step_ms, range: [start, end], done, bar: bar() };
         let stored = job.run(&units).await?;
-        print(&format!("imported {stored} profiles of {} series and types\n", units.len()))
+        print_to_stdout(&format!("imported {stored} profiles of {} series and types\n", units.len()))
     }
 }
 

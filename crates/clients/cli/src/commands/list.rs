@@ -3,12 +3,12 @@
 use anyhow::ensure;
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use flamelake_model::stack_filter::FrameGranularity;
 
 use crate::arguments::against::BaselineArgs;
 use crate::checkout::read_source;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::function_choice::FunctionArgs;
 use crate::hints::open_baseline;
 use crate::output::lines::Listing;
@@ -32,13 +32,15 @@ impl List {
         let of_functions = queries.stacks.granularity == FrameGranularity::Function;
         ensure!(
             of_functions,
-            ExitError::Usage("flamelake list always shows the lines of a function: leave out --granularity".to_owned())
+            ErrorWithExitCode::Usage(
+                "flamelake list always shows the lines of a function: leave out --granularity".to_owned()
+            )
         );
         let (function, others) = &self.function.find(view, queries).await?;
-        let request = |of: &QueryClient| ReadingsRequest {
-            include: vec![Part::Functions, Part::Lines],
+        let request = |of: &QueryClient| CostReportRequest {
+            include: vec![OptionalReportPart::Functions, OptionalReportPart::Lines],
             functions: vec![function.clone()],
-            ..of.base_readings_request()
+            ..of.new_cost_report_request()
         };
         let report = view.fetch_report(queries, &request(queries)).await?;
         let mut before = None;

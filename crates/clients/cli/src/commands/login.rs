@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use flamelake_auth::{pkce_challenge, random_url_safe_text};
-use flamelake_wire::admin::{Session, SessionRequest};
+use flamelake_wire::admin::{CreateSessionRequest, CreatedSessionToken};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::desktop::open_browser;
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 use crate::session;
 use crate::target::Target;
 
@@ -39,24 +39,25 @@ impl Login {
         let url = self.target.url.trim_end_matches('/').to_owned();
         if self.forget {
             session::save(&url, None)?;
-            return print("The saved session was deleted.\n");
+            return print_to_stdout("The saved session was deleted.\n");
         }
         let verifier = random_url_safe_text()?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let port = listener.local_addr()?.port();
         let page = format!("{url}/auth/login?port={port}&challenge={}", pkce_challenge(&verifier));
-        print(&format!("Sign in at {page}\n"))?;
+        print_to_stdout(&format!("Sign in at {page}\n"))?;
         if !self.no_browser {
             open_browser(&page);
         }
         let code = tokio::time::timeout(SIGN_IN_WITHIN, receive_code(&listener))
             .await
             .context("timed out after 15 minutes of waiting for the sign-in in the browser")??;
-        let body = json!(SessionRequest { code, verifier }).to_string();
+        let body = json!(CreateSessionRequest { code, verifier }).to_string();
         let answer = self.target.client()?.post_json("auth/token", body).await?;
-        let session: Session = serde_json::from_str(&answer).context("cannot read the server's response")?;
+        let session: CreatedSessionToken =
+            serde_json::from_str(&answer).context("cannot read the server's response")?;
         let file = session::save(&url, Some(session.token))?;
-        print(&format!("Signed in. Commands for {url} use the session in {}.\n", file.display()))
+        print_to_stdout(&format!("Signed in. Commands for {url} use the session in {}.\n", file.display()))
     }
 }
 

@@ -3,15 +3,15 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_client::findings::evidence_link_parameters;
+use flamelake_client::findings::finding_page_url_parameters;
 use flamelake_client::selector::selected_service_names;
 use serde::Serialize;
 
 use crate::arguments::SeriesArgs;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, open_queries};
 use crate::output::overview::{draw_overview, draw_trace};
-use crate::output::terminal::{Screen, print, print_drawn};
+use crate::output::terminal::{Screen, print_drawn, print_to_stdout};
 use crate::target::Target;
 use crate::time::{self, Zone};
 
@@ -65,7 +65,7 @@ impl CommonArgs {
     fn print(&self, document: &impl Serialize, draw: impl FnOnce(&Screen) -> String) -> anyhow::Result<()> {
         match self.output {
             DocumentFormat::Table => print_drawn(&draw(&Screen::for_stdout())),
-            DocumentFormat::Json => print(&(serde_json::to_string_pretty(document)? + "\n")),
+            DocumentFormat::Json => print_to_stdout(&(serde_json::to_string_pretty(document)? + "\n")),
         }
     }
 }
@@ -76,18 +76,18 @@ impl Overview {
         let selector = which.selector("{}")?;
         ensure!(
             selected_service_names(&selector).len() == 1,
-            ExitError::Usage(
+            ErrorWithExitCode::Usage(
                 "an overview covers exactly one service, so name one service: flamelake overview shop".to_owned()
             )
         );
         let range = time::range("", from, until)?;
         let client = target.client()?;
-        let overview = client.overview(&selector, range).await?;
+        let overview = client.fetch_service_overview(&selector, range).await?;
         if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
-            bail!(ExitError::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
+            bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
         let links =
-            Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &evidence_link_parameters(it))));
+            Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &finding_page_url_parameters(it))));
         self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }
@@ -100,7 +100,7 @@ impl Trace {
         self.common.print(&report, |screen| draw_trace(&report, screen))?;
         ensure!(
             !report.parts.is_empty(),
-            ExitError::Empty(format!("this trace or span has no samples from {}", time::show_range(range)))
+            ErrorWithExitCode::Empty(format!("this trace or span has no samples from {}", time::show_range(range)))
         );
         Ok(())
     }

@@ -19,8 +19,8 @@ use flamelake_api::push::v1::PushRequest;
 use flamelake_client::push;
 use flamelake_client::{CallError, Client, retry_transient};
 use flamelake_formats::{
-    DetectError, Format, INSTRUMENTS_TRACE_ERROR, decompress, derive_profile_name, detect_compressed_capture,
-    is_compressed,
+    FormatDetectionError, INSTRUMENTS_TRACE_ERROR, ProfileFileFormat, decompress, derive_profile_name,
+    detect_unsupported_compressed_profile, is_compressed,
 };
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
@@ -32,7 +32,7 @@ use uuid::Uuid;
 
 use self::cumulative::{SeriesKey, Treatment};
 pub(super) use self::folder::list_files;
-use crate::output::terminal::{escape_controls, print, print_to_stderr};
+use crate::output::terminal::{escape_controls, print_to_stderr, print_to_stdout};
 use crate::pprof_endpoint::{Credentials, is_address};
 use crate::target::Target;
 
@@ -58,7 +58,7 @@ pub(crate) struct Push {
     files: Vec<PathBuf>,
     /// Format of the files. Default: recognised from their contents.
     #[arg(long, ignore_case = true, value_parser = format_parser())]
-    format: Option<Format>,
+    format: Option<ProfileFileFormat>,
     /// What the files measure, for formats that do not state it: cpu (the default), wall, alloc_space, inuse_space,
     /// mutex_duration, … (docs/ingest.md). Block and mutex profiles of Go look the same: specify `block` or `mutex`, otherwise the
     /// file name decides.
@@ -114,16 +114,16 @@ pub(crate) struct SentRuns {
     pub(crate) skipped: Vec<PathBuf>,
 }
 
-fn format_parser() -> impl TypedValueParser<Value = Format> {
-    let words = PossibleValuesParser::new(Format::ALL.map(Format::name));
+fn format_parser() -> impl TypedValueParser<Value = ProfileFileFormat> {
+    let words = PossibleValuesParser::new(ProfileFileFormat::ALL.map(ProfileFileFormat::name));
     words.try_map(|word| {
-        Format::from_name(&word.to_ascii_lowercase())
+        ProfileFileFormat::from_name(&word.to_ascii_lowercase())
             .ok_or("unknown format: --help lists the supported profile formats")
     })
 }
 
 /// The format of a pushed file, and messages about parts that were skipped or changed.
-type PushOutcome = (Format, Vec<String>);
+type PushOutcome = (ProfileFileFormat, Vec<String>);
 
 pub(super) fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=VALUE"))?;
@@ -156,8 +156,8 @@ impl PushInput {
     /// Returns the file's contents as pprof, so that its cumulative values can be subtracted from those of another file. Also returns a
     /// file name from which the label `__name__` is derived. Returns `None` if the file's format does not allow subtraction.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
-        match self.push.format.or_else(|| Format::detect(&plain).ok())? {
-            Format::Pprof => Some((path.to_owned(), plain)),
+        match self.push.format.or_else(|| ProfileFileFormat::detect(&plain).ok())? {
+            CliOutputFormat::Pprof => Some((path.to_owned(), plain)),
             format => text_counters::as_pprof(format, &plain, PROFILE_BYTES_MAX as usize)
                 .map(|(name, pprof)| (name.into(), pprof)),
         }
@@ -176,7 +176,7 @@ impl PushInput {
         let (bytes, plain) = self.read()?;
         let format = self.push.format.map_or_else(|| detect_format(&plain), Ok)?;
         let (request, note) = match format {
-            _ if format == Format::Pprof || self.treatment != Treatment::Whole => {
+            _ if format == CliOutputFormat::Pprof || self.treatment != Treatment::Whole => {
                 let (path, plain) =
                     self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
@@ -187,7 +187,9 @@ impl PushInput {
             }
             format => (Request::Post(wire::post(&self.push, format, &bytes, plain)?), None),
         };
-        if self.push.label(label_name::SERVICE_NAME).is_none() && !matches!(format, Format::Otlp | Format::OtlpJson) {
+        if self.push.label(label_name::SERVICE_NAME).is_none()
+            && !matches!(format, CliOutputFormat::Otlp | CliOutputFormat::OtlpJson)
+        {
             print_to_stderr(&format!(
                 "note: {} is stored as unknown_service: name it with --label service_name=NAME",
                 name(&self.path)
@@ -195,7 +197,7 @@ impl PushInput {
         }
         if self.push.kind.is_some()
             && !self.is_found
-            && format != Format::Pprof
+            && format != CliOutputFormat::Pprof
             && wire::kind(&self.push, format)?.is_none()
         {
             print_to_stderr(&format!(
@@ -251,13 +253,13 @@ impl PushInput {
             .to_string_lossy()
             .to_ascii_lowercase()
             .replace(['-', '_', '.'], "");
-        self.push.label(label_name::DELTA) == Some("false")
+        self.push.label(label_name::DELTA_COMPUTATION_ENABLED) == Some("false")
             || ["deltaheap", "deltamutex", "deltablock", "deltaprof"].iter().any(|word| name.contains(word))
             || counters::is_difference(profile)
     }
 
     /// Returns the specified or detected format, or `None` if the file would be skipped.
-    fn format(&self) -> anyhow::Result<Option<Format>> {
+    fn format(&self) -> anyhow::Result<Option<ProfileFileFormat>> {
         let (_, plain) = self.read()?;
         match self.push.format.map_or_else(|| detect_format(&plain), Ok) {
             Ok(format) => Ok(Some(format)),
@@ -285,18 +287,18 @@ fn print_dry_run(sources: &[PushInput]) -> anyhow::Result<()> {
         match source.format().with_context(|| format!("cannot push {path}"))? {
             Some(format) => {
                 profiles += 1;
-                print(&format!("would push {path} ({}){labels}\n", format.name()))?;
-                if format == Format::Pprof
+                print_to_stdout(&format!("would push {path} ({}){labels}\n", format.name()))?;
+                if format == CliOutputFormat::Pprof
                     && source.path.is_file()
                     && let Ok((_, Some(note))) = source.treat(&read(&source.path)?.1)
                 {
-                    print(&format!("  {note}\n"))?;
+                    print_to_stdout(&format!("  {note}\n"))?;
                 }
             }
             None => print_to_stderr(&format!("would skip {path}: not a profile in a known format")),
         }
     }
-    if sources.len() == 1 { Ok(()) } else { print(&format!("would push {profiles} profiles\n")) }
+    if sources.len() == 1 { Ok(()) } else { print_to_stdout(&format!("would push {profiles} profiles\n")) }
 }
 
 fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
@@ -307,8 +309,8 @@ fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome
         match outcome {
             Ok(Some((format, skipped))) => {
                 all += 1;
-                print(&format!("pushed {path} ({}){}\n", format.name(), source.labels()))?;
-                skipped.iter().try_for_each(|sentence| print(&format!("  {sentence}\n")))?;
+                print_to_stdout(&format!("pushed {path} ({}){}\n", format.name(), source.labels()))?;
+                skipped.iter().try_for_each(|sentence| print_to_stdout(&format!("  {sentence}\n")))?;
             }
             Ok(None) => print_to_stderr(&format!("skipped {path}: not a profile in a known format")),
             Err(error) if sources.len() == 1 => return Err(error),
@@ -321,7 +323,7 @@ fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome
     match failed.first() {
         None if all == 0 => bail!("found no profiles in a known format"),
         None if sources.len() == 1 => Ok(()),
-        None => print(&format!("pushed {all} profiles\n")),
+        None => print_to_stdout(&format!("pushed {all} profiles\n")),
         Some(first) => bail!("{} of {all} profiles were not stored; the first error: {first:#}", failed.len()),
     }
 }
@@ -526,9 +528,11 @@ impl Request {
     }
 }
 
-fn detect_format(file: &[u8]) -> anyhow::Result<Format> {
-    Format::detect(file).map_err(|why| match why {
-        DetectError::Unknown | DetectError::Mixed { .. } => anyhow!("{why}: specify it with --format"),
+fn detect_format(file: &[u8]) -> anyhow::Result<ProfileFileFormat> {
+    ProfileFileFormat::detect(file).map_err(|why| match why {
+        FormatDetectionError::Unknown | FormatDetectionError::Mixed { .. } => {
+            anyhow!("{why}: specify it with --format")
+        }
         why => why.into(),
     })
 }
@@ -550,7 +554,7 @@ fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
 
 fn unpack(bytes: Bytes) -> anyhow::Result<(Bytes, Bytes)> {
     // Do not decompress the capture files of memray and heaptrack. They are refused later anyway, and they can be very large or unfinished.
-    let plain = if detect_compressed_capture(&bytes).is_some() {
+    let plain = if detect_unsupported_compressed_profile(&bytes).is_some() {
         bytes.clone()
     } else {
         decompress(&bytes, PROFILE_BYTES_MAX as usize)?

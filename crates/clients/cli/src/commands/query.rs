@@ -20,10 +20,10 @@ use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
 use crate::arguments::stacks::StackArgs;
 use crate::arguments::{SeriesArgs, rows};
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{open_baseline, open_queries};
 use crate::output::functions;
-use crate::output::rows::Format;
+use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::Screen;
 use crate::target::Target;
 use crate::time;
@@ -178,7 +178,7 @@ pub(crate) struct Selection {
     until: String,
     /// Output format. Has no effect on pprof files.
     #[arg(long, global = true, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
-    output: Format,
+    output: CliOutputFormat,
     /// End with exit code 3 if nothing was found.
     #[arg(long, global = true)]
     fail_if_empty: bool,
@@ -218,7 +218,7 @@ async fn execute(
     );
     ensure!(
         stacks.is_empty() || !has_no_filter,
-        ExitError::Usage(format!("this command cannot filter stacks: leave out the stack filter {stacks}"))
+        ErrorWithExitCode::Usage(format!("this command cannot filter stacks: leave out the stack filter {stacks}"))
     );
     let view = View { screen, format, fail_if_empty, has_heading: has_heading || screen.is_terminal };
     let times = time::range("", &from, &until)?;
@@ -231,7 +231,7 @@ async fn execute(
     match command {
         QueryCommand::Types { which } => {
             let queries = ask(&which).await?;
-            names::list(&view, &queries, "profile_type", queries.matching_profile_types().await?).await
+            names::list(&view, &queries, "profile_type", queries.profile_types_matching_wanted_type().await?).await
         }
         QueryCommand::Labels { name: None, which } => {
             let queries = ask(&which).await?;
@@ -249,7 +249,7 @@ async fn execute(
         QueryCommand::List(list) => list.show(&view, &ask(&list.function.series_args()).await?).await,
         QueryCommand::Functions { text, which, regex, rows } => {
             let queries = ask(&which).await?;
-            let found = queries.functions(&text, regex, rows).await?;
+            let found = queries.search_functions(&text, regex, rows).await?;
             view.show(&queries, &functions::rows(&found), || functions::table(&found, &screen, time::Zone::local()))
                 .await
         }

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::finding::{self, Verdict};
-use flamelake_client::findings::{FindingsRequest, evidence_link_parameters};
+use flamelake_analysis::finding::{self, ReleaseVerdict};
+use flamelake_client::findings::{FindingsRequest, finding_page_url_parameters};
 use flamelake_client::{CallError, Client};
 use flamelake_config::format_duration;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::output::findings::release;
-use crate::output::terminal::{Screen, print, print_drawn, print_to_stderr};
+use crate::output::terminal::{Screen, print_drawn, print_to_stderr, print_to_stdout};
 use crate::target::Target;
 use crate::time::{Zone, duration};
 
@@ -68,35 +68,35 @@ impl Release {
         // Reject empty arguments. They usually come from an unset CI variable, and would make the command list releases
         // and always succeed.
         if self.service.trim().is_empty() || self.version.as_ref().is_some_and(|version| version.trim().is_empty()) {
-            bail!(ExitError::Usage("the service and version arguments must not be empty".to_owned()));
+            bail!(ErrorWithExitCode::Usage("the service and version arguments must not be empty".to_owned()));
         }
         let Some(version) = &self.version else { return self.list(&client, &screen).await };
         let found = self.await_verdict(&client, version).await?;
         match self.output {
             ReleaseFormat::Table => {
-                let link = |one| format!("  {}\n", self.target.link(&client, &evidence_link_parameters(one)));
+                let link = |one| format!("  {}\n", self.target.link(&client, &finding_page_url_parameters(one)));
                 let link = found.finding.as_ref().map(link).unwrap_or_default();
                 let prices = self.price_note(&client, std::slice::from_ref(&found), &screen).await?;
                 print_drawn(&(release(&found, Zone::local(), &screen) + &link + &prices))?;
             }
-            ReleaseFormat::Json => print(&(serde_json::to_string_pretty(&found)? + "\n"))?,
-            ReleaseFormat::Markdown => print(&format!("{}\n", found.markdown.trim_end()))?,
+            ReleaseFormat::Json => print_to_stdout(&(serde_json::to_string_pretty(&found)? + "\n"))?,
+            ReleaseFormat::Markdown => print_to_stdout(&format!("{}\n", found.markdown.trim_end()))?,
         }
         let name = format!("{} {version}", self.service);
         match found.verdict {
-            Verdict::Pass => Ok(()),
-            Verdict::Fail => bail!(ExitError::Check(format!("the release {name} has a regression"))),
-            Verdict::NotJudged => bail!(ExitError::Empty(format!(
+            ReleaseVerdict::Pass => Ok(()),
+            ReleaseVerdict::Fail => bail!(ErrorWithExitCode::Check(format!("the release {name} has a regression"))),
+            ReleaseVerdict::NotJudged => bail!(ErrorWithExitCode::Empty(format!(
                 "the release {name} was not judged: the server could not check it for regressions"
             ))),
-            Verdict::Pending if self.wait => {
-                bail!(ExitError::Empty(format!(
+            ReleaseVerdict::Pending if self.wait => {
+                bail!(ErrorWithExitCode::Empty(format!(
                     "the release {name} was not judged within --timeout {}: the server is still checking it for regressions",
                     format_duration(self.timeout)
                 )))
             }
-            Verdict::Pending => {
-                bail!(ExitError::Empty(format!(
+            ReleaseVerdict::Pending => {
+                bail!(ErrorWithExitCode::Empty(format!(
                     "the release {name} has no verdict yet on whether it has a regression: add --wait to wait for it"
                 )))
             }
@@ -104,9 +104,9 @@ impl Release {
     }
 
     async fn list(&self, client: &Client, screen: &Screen) -> anyhow::Result<()> {
-        let list = client.releases(&self.service, "").await?;
+        let list = client.fetch_releases(&self.service, "").await?;
         if self.output == ReleaseFormat::Json {
-            return print(&(serde_json::to_string_pretty(&list)? + "\n"));
+            return print_to_stdout(&(serde_json::to_string_pretty(&list)? + "\n"));
         }
         if list.releases.is_empty() {
             print_to_stderr(&format!(
@@ -138,7 +138,7 @@ impl Release {
     /// Fetches the release. With `--wait`, polls until it has a verdict or the timeout expires.
     async fn await_verdict(&self, client: &Client, version: &str) -> anyhow::Result<finding::Release> {
         let fetch = async || -> Result<finding::Release, CallError> {
-            let list = client.releases(&self.service, version).await?;
+            let list = client.fetch_releases(&self.service, version).await?;
             Ok(list
                 .releases
                 .into_iter()
@@ -155,7 +155,7 @@ impl Release {
             let left = self.timeout.saturating_sub(Duration::from_nanos((clock.unix_nanos() - start_ns).max(0) as u64));
             let state = match &latest {
                 _ if !self.wait || left.is_zero() => return Ok(latest?),
-                Ok(found) if found.verdict == Verdict::Pending => found.reason.clone(),
+                Ok(found) if found.verdict == ReleaseVerdict::Pending => found.reason.clone(),
                 Err(error) if error.is_transient() || matches!(error, CallError::Other(_)) => error.to_string(),
                 _ => return Ok(latest?),
             };

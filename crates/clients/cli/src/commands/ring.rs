@@ -5,8 +5,8 @@ use clap::Args;
 use flamelake_wire::cluster::RingReport;
 
 use crate::output::ring::{rows, table};
-use crate::output::rows::Format;
-use crate::output::terminal::print;
+use crate::output::rows::CliOutputFormat;
+use crate::output::terminal::print_to_stdout;
 use crate::target::Target;
 
 #[derive(Debug, Args)]
@@ -20,7 +20,7 @@ pub(crate) struct Ring {
     accept_loss: bool,
     /// Output format.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
-    output: Format,
+    output: CliOutputFormat,
     /// Print the server's whole ring report as JSON.
     #[arg(long, hide = true, conflicts_with = "output")]
     json: bool,
@@ -34,14 +34,14 @@ impl Ring {
         if let Some(id) = &self.forget {
             let accept_loss = self.accept_loss;
             let answer = client.post_form("ring/forget", &format!("id={id}&accept_loss={accept_loss}")).await;
-            return print(&answer.map_err(suggest_admin_port)?);
+            return print_to_stdout(&answer.map_err(suggest_admin_port)?);
         }
         let text = client.get_text("ring?format=json").await.map_err(suggest_admin_port)?;
         if self.json {
-            return print(&(text + "\n"));
+            return print_to_stdout(&(text + "\n"));
         }
         let report: RingReport = serde_json::from_str(&text).context("cannot read the server's response")?;
-        print(&rows(&report).text(self.output).unwrap_or_else(|| table(&report)))
+        print_to_stdout(&rows(&report).text(self.output).unwrap_or_else(|| table(&report)))
     }
 }
 

@@ -23,8 +23,8 @@ use self::outbox::Outbox;
 use self::program::{Program, Schedule};
 use super::push::label;
 use crate::desktop::{open_browser, wait_for_stop_signal};
-use crate::exit::ExitError;
-use crate::output::terminal::{print, print_to_stderr};
+use crate::exit::ErrorWithExitCode;
+use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::pprof_endpoint::Credentials;
 use crate::target::Target;
 use crate::time::duration;
@@ -89,9 +89,9 @@ impl Scrape {
     /// graph in a browser.
     pub(crate) async fn run_until(self, stop: impl Future<Output = ()>, opens_browser: bool) -> anyhow::Result<()> {
         let is_usual = (Duration::from_secs(1)..=Duration::from_secs(600)).contains(&self.interval);
-        ensure!(is_usual, ExitError::Usage("--interval must be from 1s to 10m".to_owned()));
+        ensure!(is_usual, ErrorWithExitCode::Usage("--interval must be from 1s to 10m".to_owned()));
         let targets = targets::list(&self.addresses, self.targets.as_deref(), &self.labels, &self.credentials)
-            .map_err(|error| ExitError::usage_error(format!("{error:#}")))?;
+            .map_err(|error| ErrorWithExitCode::usage_error(format!("{error:#}")))?;
         let client = self.target.client()?;
         let kinds = Kind::ALL.into_iter().filter(|kind| self.profiles.is_empty() || self.profiles.contains(kind));
         let clock = SystemClock::shared();
@@ -102,7 +102,7 @@ impl Scrape {
         let announce = |service: &str| {
             let page = self.target.service_link(&client, service);
             // Ignore print errors, so that a closed standard output does not stop the scraping.
-            let _ = print(&format!("flame graph of {service}: {page}\n"));
+            let _ = print_to_stdout(&format!("flame graph of {service}: {page}\n"));
             if opens_browser.take() {
                 open_browser(&page);
             }

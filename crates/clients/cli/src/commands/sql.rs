@@ -5,11 +5,11 @@ mod arguments;
 mod cells;
 mod duckdb;
 
-pub use arguments::Arguments;
-pub use duckdb::DuckDb;
+pub use arguments::SqlCommandArguments;
+pub use duckdb::DuckDbInstallation;
 
 /// The help text of `flamelake sql --help`.
-pub const USAGE: &str = "\
+pub const SQL_COMMAND_HELP: &str = "\
 Usage: flamelake sql [STATEMENT] [FLAGS]
 
 Run an SQL statement with DuckDB over the stored profiles of a tenant, or open a prompt. No server has to run.

@@ -5,7 +5,7 @@ use anyhow::Error;
 use clap::Args;
 use flamelake_auth::{Rights, TenantScope, TokenGrant, generate_datadog_token, generate_token};
 
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 
 #[derive(Debug, Args)]
 pub(crate) struct Token {
@@ -31,6 +31,6 @@ impl Token {
         };
         let generate = if self.datadog { generate_datadog_token } else { generate_token };
         let drawn = generate(&grant, &self.name).map_err(Error::msg)?;
-        print(&format!("{}\n{}\n", drawn.token.expose(), drawn.line))
+        print_to_stdout(&format!("{}\n{}\n", drawn.token.expose(), drawn.line))
     }
 }

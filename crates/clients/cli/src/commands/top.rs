@@ -2,14 +2,14 @@
 
 use anyhow::ensure;
 use clap::Args;
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
-use flamelake_model::function_series::FunctionValue;
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
+use flamelake_model::function_series::SelfOrTotalValue;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
 use crate::hints::{explain_empty, explain_missing_label, note_lines};
-use crate::output::rows::Format;
+use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::{Screen, print_to_stderr};
 use crate::output::top;
 use crate::view::View;
@@ -49,7 +49,7 @@ impl Top {
 /// Returns how many rows to request from the server. This is `rows` if the user specified it. Otherwise, a table gets as many rows as fit
 /// on the screen, and JSON and CSV get all rows.
 fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> {
-    Some(if view.format == Format::Table {
+    Some(if view.format == CliOutputFormat::Table {
         view.rows(rows, other_lines).max(1)
     } else {
         rows.unwrap_or(TABLE_ROWS_MAX)
@@ -57,29 +57,29 @@ fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> 
 }
 
 /// Counts the terminal lines that the report's notes and its price line take up.
-fn count_further_lines(view: &View, report: &Report) -> usize {
+fn count_further_lines(view: &View, report: &AggregatedProfileReport) -> usize {
     view.count_note_lines(report) + usize::from(report.prices.is_some())
 }
 
 /// Removes the prices from a report unless the output is a terminal. Prices would add a cost column to the table, which could break scripts
 /// that read columns by position.
-fn for_table(view: &View, report: &Report) -> Report {
-    Report { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
+fn for_table(view: &View, report: &AggregatedProfileReport) -> AggregatedProfileReport {
+    AggregatedProfileReport { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
 }
 
-fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> ReadingsRequest {
-    ReadingsRequest {
-        include: vec![Part::Functions],
-        by: if cumulative { FunctionValue::Total } else { FunctionValue::Own },
+fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> CostReportRequest {
+    CostReportRequest {
+        include: vec![OptionalReportPart::Functions],
+        by: if cumulative { SelfOrTotalValue::Total } else { SelfOrTotalValue::Own },
         limit: limit(view, rows, FUNCTION_LINES),
-        ..queries.base_readings_request()
+        ..queries.new_cost_report_request()
     }
 }
 
 fn draw_functions(
     view: &View,
     queries: &QueryClient,
-    report: &Report,
+    report: &AggregatedProfileReport,
     rows: Option<usize>,
     cumulative: bool,
 ) -> String {
@@ -101,10 +101,10 @@ async fn show_functions(
 
 async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Option<usize>) -> anyhow::Result<()> {
     let label = &canonical_label(label);
-    let request = ReadingsRequest {
+    let request = CostReportRequest {
         group_by: vec![label.clone()],
         limit: limit(view, rows, GROUP_LINES),
-        ..queries.base_readings_request()
+        ..queries.new_cost_report_request()
     };
     let report = view.fetch_report(queries, &request).await?;
     let table = || {
@@ -120,8 +120,9 @@ async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Opti
 
 /// Returns the table of `flamelake top` as text, for `flamelake watch`. The notes are part of it, because the screen is cleared each time.
 pub(crate) async fn draw_top(queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
-    let view = View { screen: Screen::for_stdout(), format: Format::Table, fail_if_empty: false, has_heading: true };
-    let report = queries.fetch_report(&functions_request(&view, queries, rows, cumulative)).await?;
+    let view =
+        View { screen: Screen::for_stdout(), format: CliOutputFormat::Table, fail_if_empty: false, has_heading: true };
+    let report = queries.fetch_cost_report(&functions_request(&view, queries, rows, cumulative)).await?;
     ensure!(report.total.profiles > 0, explain_empty(queries).await);
     let notes = note_lines(&report, false).into_iter().map(|line| format!("{}\n", view.screen.escape_name(&line)));
     Ok(draw_functions(&view, queries, &report, rows, cumulative) + &notes.collect::<String>())

@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use super::push::Push;
 use super::scrape::Scrape;
 use crate::desktop::{open_browser, wait_for_stop_signal};
-use crate::output::terminal::print;
+use crate::output::terminal::print_to_stdout;
 use crate::pprof_endpoint::{Credentials, is_address};
 use crate::target::Target;
 
@@ -59,12 +59,12 @@ impl Ui {
         }
         if let Some(service) = services.first() {
             let page = format!("{}/?service={service}", server.url);
-            print(&format!("{page}\n"))?;
+            print_to_stdout(&format!("{page}\n"))?;
             if !self.no_browser && addresses.is_empty() {
                 open_browser(&page);
             }
         }
-        print("Press Ctrl-C to stop.\n")?;
+        print_to_stdout("Press Ctrl-C to stop.\n")?;
         if !addresses.is_empty() {
             let addresses = addresses.iter().map(|address| address.to_string_lossy().into_owned()).collect();
             let scrape = Scrape::with_defaults(

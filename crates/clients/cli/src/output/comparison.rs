@@ -1,7 +1,7 @@
 //! Formats the result of `flamelake diff` as a table or as rows. `flamelake query diff` shares the heading, summary and
 //! notes.
 
-use flamelake_analysis::compare::{Change, Comparison, format_change};
+use flamelake_analysis::compare::{Comparison, FunctionCostChange, format_change};
 use flamelake_analysis::gate::BenchmarkCheckReport;
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::query::QueryClient;
@@ -38,7 +38,7 @@ pub(crate) fn show_notes(found: &Comparison, screen: &Screen) {
 }
 
 /// Returns the changed functions as rows for CSV.
-pub(crate) fn rows(changed: &[Change]) -> Rows {
+pub(crate) fn rows(changed: &[FunctionCostChange]) -> Rows {
     let mut rows = Rows::new(&[
         "function",
         "baseline",
@@ -97,10 +97,10 @@ pub(crate) fn draw_gate(report: &BenchmarkCheckReport, rows: usize, screen: &Scr
         out += &format!("\n{}", screen.paragraph(&report.describe_overall_outcome(quote), 0));
     }
     out.extend(report.find_worst_comparison().map(|deciding| table(deciding, rows, screen)));
-    out + &screen.paragraph(&report.describe_inputs(quote).join(" "), 0)
+    out + &screen.paragraph(&report.describe_files_and_unjudged_benchmarks(quote).join(" "), 0)
 }
 
-fn draw_changes(changes: &[Change], screen: &Screen) -> String {
+fn draw_changes(changes: &[FunctionCostChange], screen: &Screen) -> String {
     if changes.is_empty() {
         return String::new();
     }
@@ -111,12 +111,12 @@ fn draw_changes(changes: &[Change], screen: &Screen) -> String {
         format!("  {relative:>8}  {before:>13}  {after:>13}{interval}  ")
     };
     let mut out = format!("\nOF TOTAL{}FUNCTION\n", cells(["RELATIVE", "BEFORE", "AFTER", "INTERVAL"]));
-    for Change { function, same_work, .. } in changes {
+    for FunctionCostChange { function, same_work, .. } in changes {
         let interval =
             format!("{:+.2} {} {:+.2}", same_work.low * 100.0, screen.symbol("…", ".."), same_work.high * 100.0);
         let points = same_work.change * 100.0;
         out += &screen.paint(colour(points), &format!("{points:>+7.2}%"));
-        out += &cells([&same_work.format_relative(), &same_work.before, &same_work.after, &interval]);
+        out += &cells([&same_work.format_relative_change(), &same_work.before, &same_work.after, &interval]);
         out += &screen.fit_name(function, if has_interval { COLUMNS_WITH_INTERVAL } else { COLUMNS });
         out.push('\n');
     }

@@ -1,6 +1,6 @@
 //! Formats findings and releases for the terminal. All sentences come from the server.
 
-use flamelake_analysis::finding::{Finding, FindingState, Release, Verdict};
+use flamelake_analysis::finding::{Finding, FindingState, Release, ReleaseVerdict};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -50,12 +50,12 @@ pub(crate) fn finding_rows(findings: &[Finding]) -> Rows {
 }
 
 /// Returns the label of a release verdict for the terminal.
-pub(crate) fn verdict_text(verdict: Verdict) -> &'static str {
+pub(crate) fn verdict_text(verdict: ReleaseVerdict) -> &'static str {
     match verdict {
-        Verdict::Pending => "pending",
-        Verdict::Pass => "pass",
-        Verdict::Fail => "fail",
-        Verdict::NotJudged => "not judged",
+        ReleaseVerdict::Pending => "pending",
+        ReleaseVerdict::Pass => "pass",
+        ReleaseVerdict::Fail => "fail",
+        ReleaseVerdict::NotJudged => "not judged",
     }
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn release(release: &Release, zone: Zone, screen: &Screen) -> String 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::rows::Format;
+    use crate::output::rows::CliOutputFormat;
 
     fn found() -> Finding {
         Finding {
@@ -100,7 +100,7 @@ shop\\u001b[2J 1.1: regression, since 2026-11-22 15:00 UTC, about $48 a year
   http://a/
 ";
         assert_eq!(finding(&found(), "http://a/", Zone::UTC, &terminal), expected);
-        let csv = finding_rows(&[found()]).text(Format::Csv).unwrap();
+        let csv = finding_rows(&[found()]).text(CliOutputFormat::Csv).unwrap();
         assert!(csv.starts_with("id,kind,state,") && csv.contains("\r\n1f,regression,open,"), "{csv}");
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
-use flamelake_analysis::reading::Reading;
+use flamelake_analysis::reading::AggregatedProfileValue;
 use flamelake_analysis::reading_text::value_in_profile_unit;
-use flamelake_analysis::report::CallRow;
+use flamelake_analysis::report::CallerOrCalleeRow;
 use flamelake_client::readings::{prune_call_tree, share_of_root};
 use serde_json::json;
 
@@ -36,7 +36,7 @@ pub(crate) struct FrameLimits {
 }
 
 /// Draws one line per frame of a tree in preorder, indented by depth. `lines_before` is the number of lines already on the screen.
-pub(crate) fn flamegraph(tree: &[CallRow], cut: FrameLimits, screen: &Screen, lines_before: usize) -> String {
+pub(crate) fn flamegraph(tree: &[CallerOrCalleeRow], cut: FrameLimits, screen: &Screen, lines_before: usize) -> String {
     let mut frames = visible_frames(tree, cut);
     if frames.is_empty() {
         return "no samples\n".to_owned();
@@ -71,7 +71,7 @@ pub(crate) fn flamegraph(tree: &[CallRow], cut: FrameLimits, screen: &Screen, li
 
 /// Keeps the `rows` frames with the highest total cost, and returns how many frames were removed. The parent of a kept frame is always kept
 /// too. A parent costs at least as much as its child, and the stable sort keeps it first in a tie.
-fn keep_heaviest(frames: &mut Vec<&CallRow>, rows: usize) -> usize {
+fn keep_heaviest(frames: &mut Vec<&CallerOrCalleeRow>, rows: usize) -> usize {
     let mut order: Vec<usize> = (0..frames.len()).collect();
     order.sort_by(|one, other| frames[*other].total.value.total_cmp(&frames[*one].total.value));
     let kept: HashSet<usize> = order.into_iter().take(rows).collect();
@@ -81,13 +81,13 @@ fn keep_heaviest(frames: &mut Vec<&CallRow>, rows: usize) -> usize {
 }
 
 /// Lists the frames that are drawn: those within the maximum depth and above the minimum percentage of `cut`.
-fn visible_frames(tree: &[CallRow], cut: FrameLimits) -> Vec<&CallRow> {
+fn visible_frames(tree: &[CallerOrCalleeRow], cut: FrameLimits) -> Vec<&CallerOrCalleeRow> {
     prune_call_tree(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
 }
 
 /// Returns the frames of a flame graph as rows for JSON and CSV. `whole` is the total cost of all selected profiles, from which the unit of
 /// the values is taken.
-pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Reading) -> Rows {
+pub(crate) fn flamegraph_rows(tree: &[CallerOrCalleeRow], cut: FrameLimits, whole: &AggregatedProfileValue) -> Rows {
     let mut rows = Rows::new(&[
         "depth",
         "function",
@@ -99,7 +99,7 @@ pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Readin
         "measure",
         "other",
     ]);
-    for CallRow { depth, function, own, total, other } in visible_frames(tree, cut) {
+    for CallerOrCalleeRow { depth, function, own, total, other } in visible_frames(tree, cut) {
         rows.push(vec![
             json!(depth),
             json!(function),

@@ -2,14 +2,14 @@
 
 use std::fmt::Write as _;
 
-use flamelake_client::functions::{FunctionList, IndexedService};
+use flamelake_client::functions::{FunctionOccurrenceInService, FunctionSearchResponse};
 use serde_json::json;
 
 use super::rows::Rows;
 use super::terminal::Screen;
 use crate::time::Zone;
 
-fn occurrences(index: &FunctionList) -> impl Iterator<Item = (&str, &IndexedService)> {
+fn occurrences(index: &FunctionSearchResponse) -> impl Iterator<Item = (&str, &FunctionOccurrenceInService)> {
     index
         .functions
         .iter()
@@ -17,7 +17,7 @@ fn occurrences(index: &FunctionList) -> impl Iterator<Item = (&str, &IndexedServ
 }
 
 /// Returns one row per function and service, for JSON and CSV.
-pub(crate) fn rows(index: &FunctionList) -> Rows {
+pub(crate) fn rows(index: &FunctionSearchResponse) -> Rows {
     let mut rows = Rows::new(&["function", "service_name", "files", "profile_types", "first_ms", "last_ms"]);
     for (name, service) in occurrences(index) {
         rows.push(vec![
@@ -33,7 +33,7 @@ pub(crate) fn rows(index: &FunctionList) -> Rows {
 }
 
 /// Draws the functions as a table for the terminal.
-pub(crate) fn table(index: &FunctionList, screen: &Screen, zone: Zone) -> String {
+pub(crate) fn table(index: &FunctionSearchResponse, screen: &Screen, zone: Zone) -> String {
     let mut out = format!("{:<19}  {:<19}  {:<24}  FUNCTION\n", "FIRST", "LAST", "SERVICE");
     for (name, service) in occurrences(index) {
         let first = zone.show(service.first_ms);
@@ -59,7 +59,7 @@ mod tests {
     fn answers_are_tables() {
         let text = r#"{"functions": [{"name": "main", "services": [{"service_name": "shop", "profile_types": ["a:b:c:d:e"],
             "files": ["main.go", "x.go"], "first_ms": 1795359600000, "last_ms": 1795359660000}]}], "more": true}"#;
-        let parse = |text: &str| serde_json::from_str::<FunctionList>(text);
+        let parse = |text: &str| serde_json::from_str::<FunctionSearchResponse>(text);
         let found = parse(text).unwrap();
         let expected = "\
 FIRST                LAST                 SERVICE                   FUNCTION

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use flamelake_analysis::gate::BenchmarkRun;
-use flamelake_analysis::report::CallRow;
+use flamelake_analysis::report::CallerOrCalleeRow;
 use serde::Serialize;
 
 const TEMPLATE: &str = include_str!("../../../../../web/src/export/page.html");
@@ -31,7 +31,7 @@ pub(crate) struct HtmlPage {
 
 impl HtmlPage {
     /// Builds a page from call tree rows in depth-first order. The first row is the root.
-    pub(crate) fn from_calls(rows: &[CallRow], unit: &str) -> Self {
+    pub(crate) fn from_calls(rows: &[CallerOrCalleeRow], unit: &str) -> Self {
         let mut page = Self { unit: unit.to_owned(), ..Self::default() };
         let mut path = vec![0];
         for row in rows.iter().skip(1) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use flamelake_analysis::reading_text::value_in_profile_unit;
-use flamelake_analysis::report::{Amount, LineRow, Report};
+use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal, LineRow};
 use serde_json::json;
 
 use super::canvas::{value_columns, value_text};
@@ -21,12 +21,12 @@ type ReadSource<'a> = dyn Fn(&[LineRow]) -> Result<Vec<String>, String> + 'a;
 /// The per-line costs of one function, optionally with those of a baseline.
 pub(crate) struct Listing<'a> {
     pub(crate) function: &'a str,
-    pub(crate) report: &'a Report,
-    pub(crate) before: Option<&'a Report>,
+    pub(crate) report: &'a AggregatedProfileReport,
+    pub(crate) before: Option<&'a AggregatedProfileReport>,
 }
 
 impl Listing<'_> {
-    fn sides(&self) -> impl Iterator<Item = (&'static str, &Report)> {
+    fn sides(&self) -> impl Iterator<Item = (&'static str, &AggregatedProfileReport)> {
         self.before.map(|before| ("baseline", before)).into_iter().chain([("candidate", self.report)])
     }
 
@@ -91,7 +91,7 @@ fn draw_file(out: &mut String, rows: &[LineRow], source: &[String], screen: &Scr
         around.filter(|line| (1..=source.len() as i64).contains(line)).chain(by_line.keys().copied()).collect();
     let amounts = rows.iter().flat_map(|row| [&row.own, &row.total].into_iter().chain(row.inlined.values()));
     let width = value_columns(amounts.map(|amount| &amount.text));
-    let cell = |amount: Option<&Amount>| {
+    let cell = |amount: Option<&CostWithShareOfTotal>| {
         amount.filter(|amount| amount.sum != 0).map_or(".".to_owned(), |amount| value_text(&amount.text, screen))
     };
     let mut put = |own: &str, total: &str, number: &str, text: &str| {

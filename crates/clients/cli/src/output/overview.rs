@@ -1,12 +1,13 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
-use flamelake_analysis::amount::format_rate_or_amount;
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
 use flamelake_analysis::overview::topic::measurement_display_name;
 use flamelake_analysis::overview::{
-    KindOverview, LabelCosts, Lead, MissingKind, Overview, PlacedFunction, TraceReport,
+    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MeasurementOverview, MissingProfileKind,
+    ServiceOverviewResponse, TraceReport,
 };
-use flamelake_analysis::reading::Note;
-use flamelake_client::overview::format_command_line;
+use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_client::overview::format_command_to_view_profiles;
 
 use super::findings::{finding, release};
 use super::terminal::Screen;
@@ -18,7 +19,12 @@ const FUNCTIONS: usize = 3;
 const CHART_COLUMNS: usize = 40;
 
 /// Draws the overview of a service. `links` has the web UI link of each finding, in the same order.
-pub(crate) fn draw_overview(overview: &Overview, links: &[String], zone: Zone, screen: &Screen) -> String {
+pub(crate) fn draw_overview(
+    overview: &ServiceOverviewResponse,
+    links: &[String],
+    zone: Zone,
+    screen: &Screen,
+) -> String {
     let range = show_range([overview.from_ms, overview.until_ms]);
     let mut parts = vec![heading(&format!("{}, {range}", overview.service), screen)];
     parts.extend(overview.findings.iter().zip(links).map(|(one, link)| finding(one, link, zone, screen)));
@@ -37,7 +43,11 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
-        parts.push(title + &draw_functions(&part.functions, screen) + &line(&format_command_line(&part.to), screen));
+        parts.push(
+            title
+                + &draw_functions(&part.functions, screen)
+                + &line(&format_command_to_view_profiles(&part.to), screen),
+        );
     }
     parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
@@ -58,14 +68,14 @@ fn line(text: &str, screen: &Screen) -> String {
     format!("  {}\n", screen.escape_name(text))
 }
 
-fn draw_lead(lead: &Lead, screen: &Screen) -> String {
+fn draw_lead(lead: &InvestigationHint, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
-    title + &screen.paragraph(&lead.text, 2) + &place + &line(&format_command_line(&lead.to), screen)
+    title + &screen.paragraph(&lead.text, 2) + &place + &line(&format_command_to_view_profiles(&lead.to), screen)
 }
 
-fn draw_kind(kind: &KindOverview, zone: Zone, screen: &Screen) -> String {
-    let format = |value| format_rate_or_amount(value, &kind.total.value_unit);
+fn draw_kind(kind: &MeasurementOverview, zone: Zone, screen: &Screen) -> String {
+    let format = |value| format_rate_or_amount_with_unit(value, &kind.total.value_unit);
     let mut out = heading(&format!("{}: {}", kind.title, kind.total.text), screen);
     out += &format!("  {}\n", draw_chart(&kind.series, screen));
     if let Some((usual, deviation)) = kind.usual.zip(kind.deviations.first()) {
@@ -85,16 +95,16 @@ fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
     columns.map(|steps| highest_of(steps).map_or(' ', level_of)).collect()
 }
 
-fn draw_functions(functions: &[PlacedFunction], screen: &Screen) -> String {
-    let draw = |it: &PlacedFunction| {
+fn draw_functions(functions: &[FunctionWithHottestLine], screen: &Screen) -> String {
+    let draw = |it: &FunctionWithHottestLine| {
         let place = it.place.as_ref().map(|place| format!("  {place}")).unwrap_or_default();
         line(&format!("{:>13}  {}{place}", it.text, it.function), screen)
     };
     functions.iter().take(FUNCTIONS).map(draw).collect()
 }
 
-fn draw_costs(title: &str, rows: &[LabelCosts], screen: &Screen) -> String {
-    let draw = |row: &LabelCosts| {
+fn draw_costs(title: &str, rows: &[EndpointOrPodCosts], screen: &Screen) -> String {
+    let draw = |row: &EndpointOrPodCosts| {
         let costs = Vec::from_iter(
             row.costs.iter().map(|cost| format!("{} {}", measurement_display_name(&cost.to.kind), cost.text)),
         );
@@ -103,7 +113,7 @@ fn draw_costs(title: &str, rows: &[LabelCosts], screen: &Screen) -> String {
     if rows.is_empty() { String::new() } else { heading(title, screen) + &String::from_iter(rows.iter().map(draw)) }
 }
 
-fn draw_remarks(missing: &[MissingKind], notes: &[Note], screen: &Screen) -> String {
+fn draw_remarks(missing: &[MissingProfileKind], notes: &[QueryResultCaveat], screen: &Screen) -> String {
     let texts = missing.iter().map(|kind| &kind.text).chain(notes.iter().map(|note| &note.text));
     texts.map(|text| screen.paragraph(&format!("note: {text}"), 0)).collect()
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use flamelake_analysis::amount;
-use flamelake_wire::cluster::{MemberReport, RingReport};
+use flamelake_wire::cluster::{ClusterMemberReport, RingReport};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -47,7 +47,7 @@ pub(crate) fn table(report: &RingReport) -> String {
 }
 
 /// Formats the state with its flags: `LEAVING,read-only,forget`.
-fn state(row: &MemberReport) -> String {
+fn state(row: &ClusterMemberReport) -> String {
     let mut state = row.state.clone();
     if row.read_only_since_ms.is_some() {
         state.push_str(",read-only");
@@ -58,7 +58,7 @@ fn state(row: &MemberReport) -> String {
     state
 }
 
-fn cells(row: &MemberReport, now_ms: i64) -> [String; 9] {
+fn cells(row: &ClusterMemberReport, now_ms: i64) -> [String; 9] {
     let share = row.shares.values().copied().fold(0.0, f64::max);
     let age = (now_ms - row.registered_at_ms).max(0) as f64 * 1e6;
     [
@@ -77,7 +77,7 @@ fn cells(row: &MemberReport, now_ms: i64) -> [String; 9] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::rows::Format;
+    use crate::output::rows::CliOutputFormat;
 
     #[test]
     fn members_stand_in_columns() {
@@ -93,7 +93,7 @@ epoch 3
 ";
         let report = serde_json::from_str(report).unwrap();
         assert_eq!(table(&report), expected);
-        let csv = rows(&report).text(Format::Csv).unwrap();
+        let csv = rows(&report).text(CliOutputFormat::Csv).unwrap();
         assert!(csv.contains("\r\nlonger,\"LEAVING,read-only,forget\",false,z,b:1,,0,querier,0\r\n"), "{csv}");
     }
 }

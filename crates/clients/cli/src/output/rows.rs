@@ -9,7 +9,7 @@ use super::terminal::{escape_controls, escape_line_breaks};
 
 /// The output format of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub enum CliOutputFormat {
     /// Text for the terminal.
     #[default]
     Table,
@@ -40,12 +40,12 @@ impl Rows {
         self.rows.is_empty()
     }
 
-    /// Formats the rows. Returns `None` for [`Format::Table`], which each command draws itself.
-    pub(crate) fn text(&self, format: Format) -> Option<String> {
+    /// Formats the rows. Returns `None` for [`CliOutputFormat::Table`], which each command draws itself.
+    pub(crate) fn text(&self, format: CliOutputFormat) -> Option<String> {
         match format {
-            Format::Table => None,
-            Format::Json => Some(self.json()),
-            Format::Csv => Some(self.csv()),
+            CliOutputFormat::Table => None,
+            CliOutputFormat::Json => Some(self.json()),
+            CliOutputFormat::Csv => Some(self.csv()),
         }
     }
 
@@ -130,12 +130,12 @@ mod tests {
         rows.push(vec![json!("a,\"b\""), json!(3), json!({"pod": "x"})]);
         rows.push(vec![json!("main"), json!(1.5), Value::Null]);
         assert_eq!(
-            rows.text(Format::Csv).unwrap(),
+            rows.text(CliOutputFormat::Csv).unwrap(),
             "function,self,labels\r\n\"a,\"\"b\"\"\",3,\"{pod=\"\"x\"\"}\"\r\nmain,1.5,\r\n"
         );
-        let read: Value = serde_json::from_str(&rows.text(Format::Json).unwrap()).unwrap();
+        let read: Value = serde_json::from_str(&rows.text(CliOutputFormat::Json).unwrap()).unwrap();
         assert_eq!(read[0], json!({"function": "a,\"b\"", "self": 3, "labels": {"pod": "x"}}));
-        assert_eq!(rows.text(Format::Table), None);
+        assert_eq!(rows.text(CliOutputFormat::Table), None);
     }
 
     #[test]

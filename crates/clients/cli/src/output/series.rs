@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount::format_rate_or_amount;
-use flamelake_analysis::reading::Reading;
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::reading::AggregatedProfileValue;
 use flamelake_analysis::reading_text::value_in_profile_unit;
-use flamelake_analysis::report::Report;
+use flamelake_analysis::report::AggregatedProfileReport;
 use serde_json::json;
 
 use super::canvas::{value_columns, value_text};
@@ -19,14 +19,14 @@ const SPARKS_ASCII: [char; 8] = ['_', '.', ':', '-', '=', '+', '*', '#'];
 /// The time series for one line of the output. It covers one `--group-by` group, or all selected profiles if the query has no grouping.
 struct Line<'a> {
     labels: BTreeMap<String, String>,
-    reading: &'a Reading,
+    reading: &'a AggregatedProfileValue,
     values: &'a [Option<f64>],
     sums: &'a [Option<i64>],
 }
 
-fn lines(report: &Report) -> Vec<Line<'_>> {
+fn lines(report: &AggregatedProfileReport) -> Vec<Line<'_>> {
     if report.groups.is_empty() && report.total.profiles > 0 {
-        let Report { total: reading, series: values, sums, .. } = report;
+        let AggregatedProfileReport { total: reading, series: values, sums, .. } = report;
         return vec![Line { labels: BTreeMap::new(), reading, values, sums }];
     }
     let groups = report.groups.iter();
@@ -36,14 +36,16 @@ fn lines(report: &Report) -> Vec<Line<'_>> {
 }
 
 /// Draws one line per series, with a sparkline of at most `columns` bars, its value in the whole range, and its labels. `head` is the heading.
-pub(crate) fn series(report: &Report, columns: usize, head: &str, screen: &Screen) -> String {
+pub(crate) fn series(report: &AggregatedProfileReport, columns: usize, head: &str, screen: &Screen) -> String {
     let lines = lines(report);
     if lines.is_empty() {
         return "no samples\n".to_owned();
     }
     let peak = lines.iter().flat_map(|line| line.values).flatten().copied().fold(0.0, f64::max);
-    let mut out =
-        format!("{head}, peak {}\n", value_text(&format_rate_or_amount(peak, &report.total.value_unit), screen));
+    let mut out = format!(
+        "{head}, peak {}\n",
+        value_text(&format_rate_or_amount_with_unit(peak, &report.total.value_unit), screen)
+    );
     let width = value_columns(lines.iter().map(|line| &line.reading.text));
     for line in &lines {
         let spark = spark(line.values, columns, peak, screen);
@@ -60,7 +62,7 @@ pub(crate) fn series(report: &Report, columns: usize, head: &str, screen: &Scree
 
 /// Returns the time series as rows for JSON and CSV, with one row per time step that has profiles. The first and last time steps are
 /// clipped to the query range.
-pub(crate) fn series_rows(report: &Report) -> Rows {
+pub(crate) fn series_rows(report: &AggregatedProfileReport) -> Rows {
     let mut rows = Rows::new(&["timestamp_ms", "value", "labels", "from_ms", "reading", "reading_unit", "measure"]);
     for Line { labels, reading, values, sums } in lines(report) {
         for (at, start) in report.timestamps.iter().enumerate() {

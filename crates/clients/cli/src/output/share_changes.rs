@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::compare::{Comparison, FunctionShares};
+use flamelake_analysis::compare::{Comparison, FunctionSharesOfTotalCost};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -22,7 +22,7 @@ pub(crate) fn colour(percentage_points: f64) -> &'static str {
 }
 
 /// Returns the changes as rows for JSON and CSV.
-pub(crate) fn rows(changes: &[FunctionShares]) -> Rows {
+pub(crate) fn rows(changes: &[FunctionSharesOfTotalCost]) -> Rows {
     let mut rows = Rows::new(&[
         "function",
         "self_percent_before",
@@ -33,7 +33,7 @@ pub(crate) fn rows(changes: &[FunctionShares]) -> Rows {
         "same_work_change_percent",
         "same_work_amount",
     ]);
-    for FunctionShares { function, own, total, same_work } in changes {
+    for FunctionSharesOfTotalCost { function, own, total, same_work } in changes {
         let percents =
             [own[0], own[1], own[1] - own[0], total[0], total[1], same_work.change].map(|part| json!(part * 100.0));
         rows.push([&[json!(function)], &percents[..], &[json!(same_work.amount)]].concat());
@@ -47,7 +47,7 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
     let same = if found.same_load { "SAME LOAD" } else { "SAME WORK" };
     let mut out =
         format!("{same}  {:>8} {:>8} {:>8}  {:>8} {:>8}  FUNCTION\n", "SHARE", "BEFORE", "AFTER", "TOTAL", "AFTER");
-    for FunctionShares { function, own, total, same_work } in found.functions.iter().take(rows) {
+    for FunctionSharesOfTotalCost { function, own, total, same_work } in found.functions.iter().take(rows) {
         let [own, total] = [own, total].map(|shares| shares.map(|share| share * 100.0));
         let points = same_work.change * 100.0;
         let _ = writeln!(
@@ -70,18 +70,18 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::compare::SameWork;
+    use flamelake_analysis::compare::CostChangeAtEqualLoad;
 
-    use super::super::rows::Format;
+    use super::super::rows::CliOutputFormat;
     use super::*;
 
     #[test]
     fn the_change_for_the_same_work_leads_and_shares_follow() {
-        let shares = |function: &str, own, change| FunctionShares {
+        let shares = |function: &str, own, change| FunctionSharesOfTotalCost {
             function: function.to_owned(),
             own,
             total: own,
-            same_work: SameWork { change, ..SameWork::default() },
+            same_work: CostChangeAtEqualLoad { change, ..CostChangeAtEqualLoad::default() },
         };
         let functions =
             vec![shares("a", [0.5, 0.25], -0.375), shares("c", [0.0, 0.125], 0.0625), shares("b", [0.5, 0.625], 0.0)];
@@ -102,7 +102,7 @@ mod tests {
             coloured.contains("\n   +0.00%   +12.50%"),
             "a share that only grew because another fell has no colour"
         );
-        let csv = rows(&found.functions).text(Format::Csv).unwrap();
+        let csv = rows(&found.functions).text(CliOutputFormat::Csv).unwrap();
         assert!(
             csv.starts_with("function,self_percent_before,self_percent_after,self_change,") && csv.lines().count() == 4,
             "{csv}"

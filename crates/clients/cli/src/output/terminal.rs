@@ -150,13 +150,13 @@ fn first_columns(chars: impl Iterator<Item = char>, columns: usize) -> Vec<char>
 }
 
 /// Writes to standard output. It is not an error if the reader closes the pipe early, as `| head` does.
-pub fn print(text: &str) -> anyhow::Result<()> {
+pub fn print_to_stdout(text: &str) -> anyhow::Result<()> {
     let screen = Screen::for_stdout();
     let text = if screen.is_terminal { escape_for_terminal(text, screen.has_unicode) } else { Cow::Borrowed(text) };
     print_drawn(&text)
 }
 
-/// Like [`print()`], for text that was drawn for the [`Screen`] and whose untrusted parts are already escaped.
+/// Like [`print_to_stdout()`], for text that was drawn for the [`Screen`] and whose untrusted parts are already escaped.
 pub(crate) fn print_drawn(text: &str) -> anyhow::Result<()> {
     print_bytes(text.as_bytes())
 }

@@ -2,32 +2,43 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::amount::format_rate_or_amount;
-use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_analysis::report::{
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow,
+};
 use serde_json::{Value, json};
 
 use super::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
-use super::rows::{Format, Rows};
+use super::rows::{CliOutputFormat, Rows};
 use super::series::{series, series_rows};
 use super::terminal::Screen;
 use super::top::{group_rows, groups, top, top_rows};
 
-fn reading(measure: Measure, sum: i64, value: f64, value_unit: &str) -> Reading {
-    let text = format_rate_or_amount(value, value_unit);
+fn reading(measure: AggregationMethod, sum: i64, value: f64, value_unit: &str) -> AggregatedProfileValue {
+    let text = format_rate_or_amount_with_unit(value, value_unit);
     let value_unit = value_unit.to_owned();
-    Reading { measure, sum, value, text, value_unit, profiles: 2, processes: 1.0, ..Reading::default() }
+    AggregatedProfileValue {
+        measure,
+        sum,
+        value,
+        text,
+        value_unit,
+        profiles: 2,
+        processes: 1.0,
+        ..AggregatedProfileValue::default()
+    }
 }
 
-fn report(unit: &str, total: Reading) -> Report {
-    Report::new(Vec::new(), unit.to_owned(), (0, 4000), total)
+fn report(unit: &str, total: AggregatedProfileValue) -> AggregatedProfileReport {
+    AggregatedProfileReport::new(Vec::new(), unit.to_owned(), (0, 4000), total)
 }
 
 /// An example report with the stacks `a;b;c 1, a;b 2, a;d 300, e 4`. Each value is the sum multiplied by `factor`.
-fn example_in(measure: Measure, unit: &str, factor: f64, value_unit: &str) -> Report {
+fn example_in(measure: AggregationMethod, unit: &str, factor: f64, value_unit: &str) -> AggregatedProfileReport {
     let mut report = report(unit, reading(measure, 307, 307.0 * factor, value_unit));
     let whole = report.total.clone();
-    let amount = |sum: i64| Amount::new(sum, sum as f64 * factor, &whole);
+    let amount = |sum: i64| CostWithShareOfTotal::new(sum, sum as f64 * factor, &whole);
     for (depth, name, own, total) in
         [(0, "total", 0, 307), (1, "a", 0, 303), (2, "d", 300, 300), (2, "b", 2, 3), (3, "c", 1, 1), (1, "e", 4, 4)]
     {
@@ -40,15 +51,15 @@ fn example_in(measure: Measure, unit: &str, factor: f64, value_unit: &str) -> Re
             let total = total.clone();
             report.functions.push(FunctionRow { function, own, total, ..FunctionRow::default() });
         }
-        report.callees.push(CallRow { depth, function, own, total, other: false });
+        report.callees.push(CallerOrCalleeRow { depth, function, own, total, other: false });
     }
     report.functions.sort_by_key(|row| -row.own.sum);
     report.functions_found = 5;
     report
 }
 
-fn example() -> Report {
-    example_in(Measure::Sum, "count", 1.0, "count")
+fn example() -> AggregatedProfileReport {
+    example_in(AggregationMethod::Sum, "count", 1.0, "count")
 }
 
 const PIPE: Screen = Screen::PIPE;
@@ -59,7 +70,7 @@ fn terminal(columns: usize, lines: usize) -> Screen {
 }
 
 fn as_json(rows: &Rows) -> Value {
-    serde_json::from_str(&rows.text(Format::Json).unwrap()).unwrap()
+    serde_json::from_str(&rows.text(CliOutputFormat::Json).unwrap()).unwrap()
 }
 
 fn cut(min_percent: f64, depth_max: usize) -> FrameLimits {
@@ -133,7 +144,7 @@ total 307
     assert_eq!(top(&example(), 2, false, &PIPE), expected);
     assert!(top(&example(), 9, true, &PIPE).contains("303  98.7%  a"));
     // The two profiles cover a microsecond.
-    let cpu = example_in(Measure::Rate, "nanoseconds", 1e-3, "cores");
+    let cpu = example_in(AggregationMethod::Rate, "nanoseconds", 1e-3, "cores");
     let expected = "\
 total 0.307 cores (307ns in 2 profiles)
        SELF              TOTAL         FUNCTION
@@ -145,24 +156,24 @@ total 0.307 cores (307ns in 2 profiles)
 
 #[test]
 fn programs_get_sums_of_amounts_and_averages_of_states() {
-    let cpu = &as_json(&top_rows(&example_in(Measure::Rate, "nanoseconds", 0.5, "cores")))[0];
+    let cpu = &as_json(&top_rows(&example_in(AggregationMethod::Rate, "nanoseconds", 0.5, "cores")))[0];
     assert_eq!(
         (&cpu["self"], &cpu["self_reading"], &cpu["reading_unit"]),
         (&json!(300), &json!(150.0), &json!("cores"))
     );
-    let heap = &as_json(&top_rows(&example_in(Measure::Average, "bytes", 0.5, "bytes")))[0];
+    let heap = &as_json(&top_rows(&example_in(AggregationMethod::Average, "bytes", 0.5, "bytes")))[0];
     assert_eq!((&heap["self"], &heap["measure"]), (&json!(150), &json!("average")));
 }
 
-fn group(label: &str, value: &str, reading: Reading, share: f64) -> GroupRow {
+fn group(label: &str, value: &str, reading: AggregatedProfileValue, share: f64) -> LabelGroupRow {
     let labels: BTreeMap<String, String> =
         [(label.to_owned(), value.to_owned())].into_iter().filter(|_| !value.is_empty()).collect();
-    GroupRow { labels, reading, share, series: Vec::new(), sums: Vec::new() }
+    LabelGroupRow { labels, reading, share, series: Vec::new(), sums: Vec::new() }
 }
 
 #[test]
 fn groups_are_a_table() {
-    let heap = |value: f64| reading(Measure::Average, 2 * value as i64, value, "bytes");
+    let heap = |value: f64| reading(AggregationMethod::Average, 2 * value as i64, value, "bytes");
     let mut found = report("bytes", heap(2e9));
     found.groups = vec![group("service_name", "billing", heap(4e9), 0.9), group("service_name", "", heap(1e6), 0.1)];
     found.groups_found = 2;
@@ -170,35 +181,36 @@ fn groups_are_a_table() {
     assert_eq!(groups(&found, 1, "service_name", &PIPE), expected);
     assert!(groups(&found, 2, "pod", &PIPE).ends_with("\n 976.6KiB  -\n"));
     assert_eq!(as_json(&group_rows(&found))[0]["value"], 4e9);
-    found.groups[0].reading = Reading { processes: 3.0, together: 12e9, ..heap(4e9) };
+    found.groups[0].reading = AggregatedProfileValue { processes: 3.0, together: 12e9, ..heap(4e9) };
     assert!(
         groups(&found, 1, "pod", &PIPE).contains("3.73GiB  billing  per process (11.2GiB in 3 processes together)\n")
     );
-    found.groups[0].reading = reading(Measure::Rate, 1, 1.8, "cores");
+    found.groups[0].reading = reading(AggregationMethod::Rate, 1, 1.8, "cores");
     assert!(groups(&found, 1, "pod", &PIPE).contains("\n1.80 cores  billing  (90.0%)\n"));
 }
 
 #[test]
 fn a_series_is_a_line() {
-    let of = |whole: Reading| {
+    let of = |whole: AggregatedProfileValue| {
         let mut found = report("count", whole.clone());
         let series = vec![Some(1.0), Some(8.0), None, Some(4.0)];
         let sums = vec![Some(2), Some(16), None, Some(8)];
-        found.groups = vec![GroupRow { series, sums, ..group("pod", "a", whole, 1.0) }];
+        found.groups = vec![LabelGroupRow { series, sums, ..group("pod", "a", whole, 1.0) }];
         found.step_ms = 1000;
         found.timestamps = vec![0, 1000, 2000, 3000];
         found.from_ms = 500;
         found
     };
-    let sums = of(reading(Measure::Sum, 13, 13.0, "count"));
-    let states = of(reading(Measure::Average, 26, 13.0 / 3.0, "count"));
+    let sums = of(reading(AggregationMethod::Sum, 13, 13.0, "count"));
+    let states = of(reading(AggregationMethod::Average, 26, 13.0 / 3.0, "count"));
     let expected = "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC, peak 8\n▂█ ▅        13  {pod=\"a\"}\n";
     let head = "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC";
     assert_eq!(series(&sums, 60, head, &PIPE), expected);
     assert_eq!(series(&states, 60, head, &PIPE), expected.replace("      13 ", "       4 "));
-    assert_eq!(series(&report("count", Reading::default()), 60, head, &PIPE), "no samples\n");
+    assert_eq!(series(&report("count", AggregatedProfileValue::default()), 60, head, &PIPE), "no samples\n");
     assert!(series(&sums, 3, head, &PIPE).contains("\n█▅        13"), "a bar for two steps");
-    let csv = series_rows(&of(reading(Measure::Rate, 26, 4.3, "count/s"))).text(Format::Csv).unwrap();
+    let csv =
+        series_rows(&of(reading(AggregationMethod::Rate, 26, 4.3, "count/s"))).text(CliOutputFormat::Csv).unwrap();
     let lines: Vec<&str> = csv.lines().collect();
     assert_eq!(lines[1], r#"1000,2.0,"{pod=""a""}",500,1.0,count/s,rate"#);
     assert_eq!(lines.len(), 4, "a step without profiles has no row");

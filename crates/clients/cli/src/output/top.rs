@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use flamelake_analysis::money::YearlyCost;
-use flamelake_analysis::reading::Measure;
-use flamelake_analysis::reading_text::{format_explanation_suffix, value_in_profile_unit};
-use flamelake_analysis::report::{FunctionRow, GroupRow, Report};
+use flamelake_analysis::reading::AggregationMethod;
+use flamelake_analysis::reading_text::{format_aggregation_details, value_in_profile_unit};
+use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow, LabelGroupRow};
 use flamelake_model::stack_filter::StackFilter;
 use serde_json::{Value, json};
 
@@ -25,7 +25,11 @@ struct CostColumn<'a> {
 }
 
 impl<'a> CostColumn<'a> {
-    fn new<'b>(report: &Report, costs: impl Iterator<Item = &'b Option<YearlyCost>>, screen: &'a Screen) -> Self {
+    fn new<'b>(
+        report: &AggregatedProfileReport,
+        costs: impl Iterator<Item = &'b Option<YearlyCost>>,
+        screen: &'a Screen,
+    ) -> Self {
         let widths = costs.flatten().map(|cost| screen.escape_name(&cost.text).chars().count());
         Self { width: report.prices.as_ref().map(|_| widths.fold(YEAR.len(), usize::max)), screen }
     }
@@ -39,7 +43,7 @@ impl<'a> CostColumn<'a> {
     }
 
     /// Returns the line below the table with the total yearly cost and the assumed prices.
-    fn footer(&self, report: &Report) -> String {
+    fn footer(&self, report: &AggregatedProfileReport) -> String {
         let (Some(prices), Some(total)) = (&report.prices, &report.total.cost) else { return String::new() };
         format!(
             "{}\n",
@@ -56,12 +60,12 @@ fn per_year(cost: Option<&YearlyCost>) -> Value {
     json!(cost.map(|cost| cost.per_year))
 }
 
-fn currency(report: &Report) -> Value {
+fn currency(report: &AggregatedProfileReport) -> Value {
     json!(report.prices.as_ref().map(|prices| &prices.currency))
 }
 
 /// Returns the functions as rows for JSON and CSV.
-pub(crate) fn top_rows(report: &Report) -> Rows {
+pub(crate) fn top_rows(report: &AggregatedProfileReport) -> Rows {
     let measure = report.total.measure;
     let mut rows = Rows::new(&[
         "function",
@@ -97,10 +101,10 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
 }
 
 /// Draws the first `rows` functions as a table. `cumulative` means that they are ranked by their cost including called functions.
-pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Screen) -> String {
+pub(crate) fn top(report: &AggregatedProfileReport, rows: usize, cumulative: bool, screen: &Screen) -> String {
     let shown = &report.functions[..rows.min(report.functions.len())];
     let width = value_columns(shown.iter().flat_map(|row| [&row.own.text, &row.total.text]));
-    let whole = format!("{}{}", report.total.text, format_explanation_suffix(&report.total, &report.unit));
+    let whole = format!("{}{}", report.total.text, format_aggregation_details(&report.total, &report.unit));
     let mut out = format!("total {}\n", value_text(&whole, screen));
     let costs = CostColumn::new(
         report,
@@ -128,12 +132,12 @@ pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Scree
 }
 
 /// Returns the label value of a group, in a report that is grouped by one label. It is empty for the group of profiles that lack the label.
-fn group_name(group: &GroupRow) -> &str {
+fn group_name(group: &LabelGroupRow) -> &str {
     group.labels.values().next().map_or("", String::as_str)
 }
 
 /// Draws the first `rows` groups as a table.
-pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen) -> String {
+pub(crate) fn groups(report: &AggregatedProfileReport, rows: usize, label: &str, screen: &Screen) -> String {
     let shown = &report.groups[..rows.min(report.groups.len())];
     let width = value_columns(shown.iter().map(|group| &group.reading.text));
     let costs = CostColumn::new(report, shown.iter().map(|group| &group.reading.cost), screen);
@@ -141,10 +145,10 @@ pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen)
     for group in shown {
         // Show a percentage only for rates and sums. Averages, such as memory in use per process, do not add up to the total.
         let detail = match group.reading.measure {
-            Measure::Average => {
-                value_text(format_explanation_suffix(&group.reading, &report.unit).trim_start(), screen)
+            AggregationMethod::Average => {
+                value_text(format_aggregation_details(&group.reading, &report.unit).trim_start(), screen)
             }
-            Measure::Rate | Measure::Sum => format!("({:.1}%)", group.share * 100.0),
+            AggregationMethod::Rate | AggregationMethod::Sum => format!("({:.1}%)", group.share * 100.0),
         };
         let name = Some(group_name(group)).filter(|name| !name.is_empty()).unwrap_or("-");
         let detail = if detail.is_empty() { detail } else { format!("  {detail}") };
@@ -159,7 +163,7 @@ pub(crate) fn groups(report: &Report, rows: usize, label: &str, screen: &Screen)
 }
 
 /// Returns the groups as rows for JSON and CSV.
-pub(crate) fn group_rows(report: &Report) -> Rows {
+pub(crate) fn group_rows(report: &AggregatedProfileReport) -> Rows {
     let mut rows = Rows::new(&[
         "name",
         "value",

@@ -27,7 +27,7 @@ fn ms(text: &str) -> Option<i64> {
 impl TimeRangeLimits {
     /// Returns how far back queries can reach: the look-back limit or the retention period, whichever is shorter, as
     /// the server formats it.
-    pub fn max_lookback_text(&self) -> Option<&str> {
+    pub fn formatted_max_query_lookback(&self) -> Option<&str> {
         let has_sums = ms(&self.retention_period).is_some_and(|first| Some(first) < ms(&self.hourly_retention_period));
         let texts: [&str; 2] =
             [&self.max_query_lookback, if has_sums { &self.hourly_retention_period } else { &self.retention_period }];
@@ -42,8 +42,10 @@ impl TimeRangeLimits {
     /// Removes the part of a time range that is older than the server allows for queries. This is done only if the range needs several
     /// requests. For a single request, the server shortens the range itself.
     pub(super) fn within_lookback(&self, [start, end]: [i64; 2], now_ms: i64) -> [i64; 2] {
-        let oldest =
-            self.max_lookback_text().and_then(ms).map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
+        let oldest = self
+            .formatted_max_query_lookback()
+            .and_then(ms)
+            .map_or(start, |lookback| now_ms.saturating_sub(lookback) + SKEW_MS);
         let needs_pieces = end.saturating_sub(start) > self.max_query_length_ms();
         [if needs_pieces { start.max(oldest).min(end) } else { start }, end]
     }
@@ -141,7 +143,7 @@ mod tests {
     fn the_shorter_of_look_back_and_retention_holds() {
         let of = |lookback, retention: &str| {
             let limits = TimeRangeLimits { retention_period: retention.to_owned(), ..limits("1d", lookback) };
-            limits.max_lookback_text().map(str::to_owned)
+            limits.formatted_max_query_lookback().map(str::to_owned)
         };
         assert_eq!(of("7d", "30d").as_deref(), Some("7d"));
         assert_eq!(of("0", "12h").as_deref(), Some("12h"));

@@ -1,7 +1,7 @@
 //! `callers_and_callees`: the lines and callers of one function, and the functions that it calls.
 
-use flamelake_analysis::report::{LineRow, Report};
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_analysis::report::{AggregatedProfileReport, LineRow};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -48,15 +48,15 @@ impl ToolCall for CallersAndCallees {
         let found = function_name::find(&self.function, &profiles, context).await?;
         let name = &found.name;
         let depth = limit(self.depth, DEPTH, DEPTH_MAX);
-        let request = ReadingsRequest {
-            include: vec![Part::Functions, Part::Callers, Part::Callees],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Functions, OptionalReportPart::Callers, OptionalReportPart::Callees],
             functions: vec![name.clone()],
             // Request one extra level, to detect whether deeper frames are omitted.
             depth: Some(depth + 1),
             ..profiles.request()
         };
         // Request the costs per source line separately. Older servers reject that request, and the rest of the answer is useful without it.
-        let of_lines = ReadingsRequest { include: vec![Part::Lines], ..request.clone() };
+        let of_lines = CostReportRequest { include: vec![OptionalReportPart::Lines], ..request.clone() };
         let (report, lines, locations) =
             futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));
         let report = report?;
@@ -102,7 +102,7 @@ impl ToolCall for CallersAndCallees {
     }
 }
 
-fn write_lines(page: &mut Page, report: &Report) {
+fn write_lines(page: &mut Page, report: &AggregatedProfileReport) {
     if report.lines.iter().all(|row| row.place.line == 0) {
         return;
     }

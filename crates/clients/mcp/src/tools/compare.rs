@@ -1,9 +1,11 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
-use flamelake_analysis::compare::{Change, CompareOptions, Comparison, SameWork, UntestedFunction};
-use flamelake_analysis::moment::parse_moment_ms;
+use flamelake_analysis::compare::{
+    Comparison, CostChangeAtEqualLoad, FunctionCostChange, ProfileComparisonOptions, UntestedFunction,
+};
+use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_config::parse_duration;
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -52,16 +54,18 @@ impl ToolCall for Compare {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let after = self.which.resolve_profiles(context).await?;
         let before = choose_baseline(&self.against, &after, context.now_ms)?;
-        let by = FunctionValue::from(self.by);
+        let by = SelfOrTotalValue::from(self.by);
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
-        let options = CompareOptions { by, limit, same_load: self.same_load, ..CompareOptions::default() };
+        let options =
+            ProfileComparisonOptions { by, limit, same_load: self.same_load, ..ProfileComparisonOptions::default() };
         let sides = [&before, &after].map(|side| (&*side.selector, std::slice::from_ref(&side.range)));
-        let compared = context.client.compare(&after.type_id, sides, &after.stacks, &options);
+        let compared = context.client.fetch_profile_comparison(&after.type_id, sides, &after.stacks, &options);
         let (found, locations) = futures::join!(compared, context.locations(&after));
         let found = found?;
         let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).to_url(&context.site));
         write_summary(&mut page, &found, &before, &after);
-        let rows = |changes: &[Change]| changes.iter().map(|change| change_row(change, &locations)).collect();
+        let rows =
+            |changes: &[FunctionCostChange]| changes.iter().map(|change| change_row(change, &locations)).collect();
         let left_out = found.changed_count - found.changed.len() + page.rows("changed", rows(&found.changed), 1.0);
         page.left_out("changed", left_out, "smaller changes are left out: raise limit or max_bytes.");
         if !found.uncertain.is_empty() {
@@ -96,7 +100,7 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
     let start = match (text, span) {
         ("", _) => start - length,
         (_, Some(span)) => start - span,
-        _ => parse_moment_ms(text, now_ms, |_| 0).ok_or_else(|| {
+        _ => parse_time_to_unix_ms(text, now_ms, |_| 0).ok_or_else(|| {
             let wrong = quote(text);
             ToolError(format!(
                 "against {wrong} is neither a time nor a label: use 1d, 2026-11-21T15:00:00Z or version=\"1.4.1\""
@@ -110,7 +114,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     // The summary contains untrusted text from profiles. `quote` handles the function names in it, and `escape` handles the units.
     let summary = escape(&found.summarise(quote));
     page.line(&summary);
-    let per = if found.per_profile { " per profile" } else { found.amount_suffix() };
+    let per = if found.per_profile { " per profile" } else { found.amount_scope_suffix() };
     for (title, name, profiles, side) in
         [("Before", "before", before, &found.baseline), ("After", "after", after, &found.candidate)]
     {
@@ -158,8 +162,8 @@ fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocatio
     );
 }
 
-fn change_row(change: &Change, locations: &SourceLocations) -> Row {
-    let SameWork { low, high, .. } = change.same_work;
+fn change_row(change: &FunctionCostChange, locations: &SourceLocations) -> Row {
+    let CostChangeAtEqualLoad { low, high, .. } = change.same_work;
     let interval = format!(" ({:+.1} to {:+.1})", low * 100.0, high * 100.0);
     let mut row = row(&change.function, [change.baseline, change.candidate], &change.same_work, &interval, locations);
     row.json["p"] = json!(change.p_adjusted);
@@ -170,10 +174,16 @@ fn untested_row(one: &UntestedFunction, locations: &SourceLocations) -> Row {
     row(&one.function, [one.baseline, one.candidate], &one.same_work, "", locations)
 }
 
-fn row(name: &str, shares: [f64; 2], change: &SameWork, interval: &str, locations: &SourceLocations) -> Row {
+fn row(
+    name: &str,
+    shares: [f64; 2],
+    change: &CostChangeAtEqualLoad,
+    interval: &str,
+    locations: &SourceLocations,
+) -> Row {
     let before = escape(&change.before);
     let after = escape(&change.after);
-    let relative = change.format_relative();
+    let relative = change.format_relative_change();
     let text = format!(
         "{:+.1}{interval}; {relative}; {before} to {after}; {}{}",
         change.change * 100.0,
@@ -192,12 +202,12 @@ fn rounded(share: f64) -> f64 {
     (share * 1e4).round() / 1e4
 }
 
-fn link(before: &Profiles, after: &Profiles, by: FunctionValue, same_load: bool) -> Link {
+fn link(before: &Profiles, after: &Profiles, by: SelfOrTotalValue, same_load: bool) -> Link {
     let [times_before, times_after] = [before, after].map(|side| side.range.map(|ms| ms.to_string()));
     let other_service = if before.service == after.service { "" } else { before.service.as_str() };
     Link::for_profiles("compare", &Profiles { labels: String::new(), ..after.clone() })
         .with("pane", "changes")
-        .with("by", if by == FunctionValue::Own { "" } else { "total" })
+        .with("by", if by == SelfOrTotalValue::Own { "" } else { "total" })
         .with("load", if same_load { "same" } else { "" })
         .with("left.service", other_service)
         .with("left.filter", &before.labels)

@@ -1,9 +1,9 @@
 //! `cost_over_time`: the cost of a service or a function as a time series, which shows when a change began.
 
-use flamelake_analysis::amount::format_rate_or_amount;
-use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::report::{GroupRow, Report};
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_analysis::report::{AggregatedProfileReport, LabelGroupRow};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ pub(super) struct CostOverTime {
 struct Column {
     name: String,
     /// The cost over the whole time range. It tells the unit of `values`, and whether they are rates, averages or sums.
-    whole: Reading,
+    whole: AggregatedProfileValue,
     values: Vec<Option<f64>>,
     sums: Vec<Option<i64>>,
 }
@@ -67,11 +67,11 @@ impl ToolCall for CostOverTime {
         let label = Some(self.group_by.trim()).filter(|label| !label.is_empty());
         let points = limit(self.points, POINTS, POINTS_MAX) as u64;
         let step_ms = (profiles.length_ms().unsigned_abs().div_ceil(points * 1000) as i64 * 1000).max(STEP_MIN_MS);
-        let request = ReadingsRequest {
+        let request = CostReportRequest {
             group_by: label.into_iter().map(str::to_owned).collect(),
             step_ms: Some(step_ms),
             limit: Some(if found.is_some() { GROUPS_SEARCHED_MAX } else { GROUPS }),
-            include: vec![Part::Series, Part::Sums],
+            include: vec![OptionalReportPart::Series, OptionalReportPart::Sums],
             ..profiles.request()
         };
         let report = context.report(&request).await?;
@@ -97,9 +97,9 @@ impl ToolCall for CostOverTime {
         }
         let seconds = report.step_ms / 1000;
         let meaning = match report.total.measure {
-            Measure::Rate => "the rate in",
-            Measure::Average => "the average per process in",
-            Measure::Sum => "the sum of",
+            AggregationMethod::Rate => "the rate in",
+            AggregationMethod::Average => "the average per process in",
+            AggregationMethod::Sum => "the sum of",
         };
         page.line(&format!(
             "Each line is {meaning} the {seconds} s from its time on. The first and last can be shorter:"
@@ -118,7 +118,7 @@ impl ToolCall for CostOverTime {
     }
 }
 
-fn rows(columns: &[Column], report: &Report) -> Vec<Row> {
+fn rows(columns: &[Column], report: &AggregatedProfileReport) -> Vec<Row> {
     let row = |(at, start): (usize, &i64)| {
         let from = report.from_ms.max(*start);
         let until = report.until_ms.min(start + report.step_ms);
@@ -128,9 +128,10 @@ fn rows(columns: &[Column], report: &Report) -> Vec<Row> {
         for Column { whole, values, sums, .. } in columns {
             let value = values.get(at).copied().flatten();
             let sum = sums.get(at).copied().flatten();
-            texts.push(
-                value.map_or_else(|| "-".to_owned(), |value| escape(&format_rate_or_amount(value, &whole.value_unit))),
-            );
+            texts.push(value.map_or_else(
+                || "-".to_owned(),
+                |value| escape(&format_rate_or_amount_with_unit(value, &whole.value_unit)),
+            ));
             costs.push(value.map_or(Value::Null, |value| cost(whole.measure, sum.unwrap_or(0), value)));
             readings.push(value.map_or(Value::Null, reading));
         }
@@ -141,17 +142,17 @@ fn rows(columns: &[Column], report: &Report) -> Vec<Row> {
     report.timestamps.iter().enumerate().map(row).collect()
 }
 
-fn group_name(group: &GroupRow) -> String {
+fn group_name(group: &LabelGroupRow) -> String {
     group.labels.values().next().cloned().unwrap_or_default()
 }
 
-fn columns(report: &Report, label: Option<&str>) -> Vec<Column> {
+fn columns(report: &AggregatedProfileReport, label: Option<&str>) -> Vec<Column> {
     if label.is_none() {
         let values = report.series.clone();
         let sums = report.sums.clone();
         return vec![Column { name: String::new(), whole: report.total.clone(), values, sums }];
     }
-    let column = |group: &GroupRow| Column {
+    let column = |group: &LabelGroupRow| Column {
         name: group_name(group),
         whole: group.reading.clone(),
         values: group.series.clone(),
@@ -166,7 +167,7 @@ async fn function_columns(
     function: &str,
     profiles: &Profiles,
     label: Option<&str>,
-    all: &Report,
+    all: &AggregatedProfileReport,
     context: &Context,
 ) -> Result<Vec<Column>, ToolError> {
     let names: Vec<String> =
@@ -177,9 +178,9 @@ async fn function_columns(
             Some(label) => profiles.request_for(label, name)?,
             None => profiles.request(),
         };
-        requests.push(ReadingsRequest {
+        requests.push(CostReportRequest {
             step_ms: Some(all.step_ms),
-            include: vec![Part::Functions, Part::FunctionSeries, Part::Sums],
+            include: vec![OptionalReportPart::Functions, OptionalReportPart::FunctionSeries, OptionalReportPart::Sums],
             functions: vec![function.to_owned()],
             ..whole
         });

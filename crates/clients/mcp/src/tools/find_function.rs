@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::report::{FunctionRow, Report};
-use flamelake_client::functions::{FunctionList, FunctionSearch};
-use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
-use flamelake_model::function_series::FunctionValue;
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow};
+use flamelake_client::functions::{FunctionSearch, FunctionSearchResponse};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
+use flamelake_model::function_series::SelfOrTotalValue;
 use flamelake_model::label_name::SERVICE_NAME;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -61,13 +61,13 @@ impl ToolCall for FindFunction {
         let selector = &profiles.selector;
         let range = profiles.range;
         let search = FunctionSearch { text: &pattern, is_regex: true, limit, selector, range };
-        let by_service = ReadingsRequest {
+        let by_service = CostReportRequest {
             group_by: vec![SERVICE_NAME.to_owned()],
             limit: Some(TABLE_ROWS_MAX),
             ..profiles.request()
         };
-        let index = context.client.functions(&search, &profiles.stored_types);
-        let (index, all) = futures::try_join!(index, context.client.fetch_readings(&by_service))?;
+        let index = context.client.search_functions(&search, &profiles.stored_types);
+        let (index, all) = futures::try_join!(index, context.client.fetch_cost_report(&by_service))?;
         let files = files(&index);
         // Query only the services in which the search found a matching function. If the search result was truncated, query all services,
         // because matches may be missing from it.
@@ -76,29 +76,29 @@ impl ToolCall for FindFunction {
         let services: Vec<&str> = services.filter(may_run).collect();
         let mut requests = Vec::new();
         for service in services.iter().take(SERVICES_MAX) {
-            requests.push(ReadingsRequest {
-                include: vec![Part::Functions],
+            requests.push(CostReportRequest {
+                include: vec![OptionalReportPart::Functions],
                 regex: Some(pattern.clone()),
-                by: FunctionValue::Total,
+                by: SelfOrTotalValue::Total,
                 limit: Some(limit),
                 ..profiles.request_for(SERVICE_NAME, service)?
             });
         }
         let reports = context.reports(requests).await?;
-        let mut costs: Vec<(&str, &Report, &FunctionRow)> = Vec::new();
+        let mut costs: Vec<(&str, &AggregatedProfileReport, &FunctionRow)> = Vec::new();
         for (service, report) in services.iter().zip(&reports) {
             costs.extend(report.functions.iter().map(|row| (*service, report, row)));
         }
         costs.sort_by(|(.., one), (.., other)| other.total.value.total_cmp(&one.total.value));
         // Put services last whose profiles have no duration. Their costs are plain sums, which cannot be ranked against rates per second.
-        costs.sort_by_key(|(_, report, _)| report.total.measure == Measure::Sum);
+        costs.sort_by_key(|(_, report, _)| report.total.measure == AggregationMethod::Sum);
         let mut rows: Vec<Row> = Vec::new();
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
             let mut row = cost_row(rows.len(), service, report, row, file);
             // Keep `qualify_row` from adding the number of processes to the row, by passing 1 for it. That number applies to the whole
             // service and not to this function.
-            qualify_row(&mut row.json, &Reading { processes: 1.0, ..report.total.clone() }, &all.total);
+            qualify_row(&mut row.json, &AggregatedProfileValue { processes: 1.0, ..report.total.clone() }, &all.total);
             rows.push(row);
         }
         let mut found: usize = reports.iter().map(|report| report.functions_found).sum();
@@ -129,7 +129,7 @@ impl ToolCall for FindFunction {
 }
 
 /// The source file of each function in each service that runs it.
-fn files(index: &FunctionList) -> BTreeMap<(&str, &str), Option<&str>> {
+fn files(index: &FunctionSearchResponse) -> BTreeMap<(&str, &str), Option<&str>> {
     let mut files = BTreeMap::new();
     for function in &index.functions {
         for service in &function.services {
@@ -142,7 +142,13 @@ fn files(index: &FunctionList) -> BTreeMap<(&str, &str), Option<&str>> {
     files
 }
 
-fn cost_row(place: usize, service: &str, report: &Report, row: &FunctionRow, file: Option<&str>) -> Row {
+fn cost_row(
+    place: usize,
+    service: &str,
+    report: &AggregatedProfileReport,
+    row: &FunctionRow,
+    file: Option<&str>,
+) -> Row {
     let FunctionRow { function, own, total, .. } = row;
     let measure = report.total.measure;
     let text = format!(

@@ -1,8 +1,8 @@
 //! `explore_flame_graph`: the merged call tree as indented text, either complete or below one function.
 
-use flamelake_analysis::reading::Measure;
-use flamelake_analysis::report::CallRow;
-use flamelake_client::readings::{Part, ReadingsRequest, prune_call_tree, share_of_root};
+use flamelake_analysis::reading::AggregationMethod;
+use flamelake_analysis::report::CallerOrCalleeRow;
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart, prune_call_tree, share_of_root};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -53,8 +53,8 @@ impl ToolCall for ExploreFlameGraph {
         // 0. Otherwise it is 1, because the root of the whole graph is not a function.
         let first = usize::from(found.is_none());
         let levels = limit(self.depth, DEPTH, DEPTH_MAX);
-        let request = ReadingsRequest {
-            include: vec![Part::Callees],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Callees],
             functions: found.iter().map(|found| found.name.clone()).collect(),
             // Request one extra level, to detect whether deeper frames are omitted.
             depth: Some(first + levels),
@@ -105,10 +105,16 @@ pub(super) struct Listing {
 impl Listing {
     /// Turns a call tree into indented rows. It lists `levels` levels, beginning at depth `first`, which gets no indentation. Frames that
     /// cost less than `percent_min` percent of the root are omitted.
-    pub(super) fn from_tree(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
+    pub(super) fn from_tree(
+        tree: &[CallerOrCalleeRow],
+        first: usize,
+        levels: usize,
+        percent_min: f64,
+        measure: AggregationMethod,
+    ) -> Self {
         let last = first + levels - 1;
         let frames = prune_call_tree(tree, last, percent_min / 100.0);
-        let row = |frame: &CallRow| {
+        let row = |frame: &CallerOrCalleeRow| {
             let depth = frame.depth - first;
             let total = &frame.total;
             let name = if frame.other { "smaller ones together".to_owned() } else { quote(&frame.function) };

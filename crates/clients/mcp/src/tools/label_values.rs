@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::reading::{Measure, Note};
-use flamelake_client::readings::ReadingsRequest;
+use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
+use flamelake_client::readings::CostReportRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -66,7 +66,7 @@ impl LabelValues {
         let mut page = Page::new(self.max_bytes, Link::for_profiles("explore", &profiles).to_url(&context.site));
         page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
         if let Some(cut) = context.client.shortened_range_warning() {
-            page.notes(&[Note::new("range_cut", cut)]);
+            page.notes(&[QueryResultCaveat::new("range_cut", cut)]);
         }
         let rows = labels.iter().map(|(name, values)| {
             let examples: Vec<String> = values.iter().take(EXAMPLES).map(|value| quote(value)).collect();
@@ -86,7 +86,7 @@ impl LabelValues {
     async fn values(&self, label: &str, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let request =
-            ReadingsRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
+            CostReportRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
         let report = context.report(&request).await?;
         let link = Link::for_profiles("explore", &profiles).with("group", label);
         let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
@@ -101,8 +101,11 @@ impl LabelValues {
             let of = &group.reading;
             let name = if value.is_empty() { "(without this label)".to_owned() } else { quote(value) };
             // Show a percentage only for rates and sums. Averages, such as memory in use per process, do not add up to the total.
-            let share =
-                if of.measure == Measure::Average { String::new() } else { format!(", {}", percent(group.share, 1.0)) };
+            let share = if of.measure == AggregationMethod::Average {
+                String::new()
+            } else {
+                format!(", {}", percent(group.share, 1.0))
+            };
             let mut json = json!({
                 "value": escape(value), "cost": cost(of.measure, of.sum, of.value), "reading": reading(of.value),
             });

@@ -1,15 +1,15 @@
 //! `list_findings`: the regressions, leaks, outliers and known inefficiencies that the server has detected
 //! automatically.
 
-use flamelake_analysis::finding::{Finding, Scope};
-use flamelake_analysis::reading::Note;
+use flamelake_analysis::finding::{Finding, SelectorWithTimeRange};
+use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_client::findings::FindingsRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::ToolCall;
-use crate::context::{Context, DataSourceInfo};
+use crate::context::{Context, McpLinkAndRangeSettings};
 use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
@@ -51,9 +51,9 @@ impl ToolCall for ListFindings {
             total => format!("The {which} ({total}), the most urgent first:"),
         });
         let until = list.checked.until_ms.map(|ms| format!(" Checked up to {}.", show(ms))).unwrap_or_default();
-        page.notes(&[Note::new("checked", format!("{}{until}", list.checked.summary))]);
+        page.notes(&[QueryResultCaveat::new("checked", format!("{}{until}", list.checked.summary))]);
         if list.findings.iter().any(|finding| finding.cost_per_year.is_some()) {
-            page.notes(&[Note::new("prices", &list.price_note)]);
+            page.notes(&[QueryResultCaveat::new("prices", &list.price_note)]);
         }
         let rows = list.findings.iter().map(|finding| row(finding, &context.site)).collect();
         let shown = list.findings.len() - page.rows("findings", rows, 1.0);
@@ -63,7 +63,7 @@ impl ToolCall for ListFindings {
     }
 }
 
-pub(super) fn row(finding: &Finding, site: &DataSourceInfo) -> Row {
+pub(super) fn row(finding: &Finding, site: &McpLinkAndRangeSettings) -> Row {
     let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
     let link = Link::view("finding").with("service", service).with("finding", id).to_url(site);
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };
@@ -81,8 +81,9 @@ pub(super) fn row(finding: &Finding, site: &DataSourceInfo) -> Row {
     lines.extend((!evidence.basis.is_empty()).then(|| format!("basis: {}", escape(&evidence.basis))));
     lines.extend((!finding.remedy.is_empty()).then(|| format!("remedy: {}", escape(&finding.remedy))));
     // Selectors are not shortened, because the assistant passes them to the other tools.
-    let describe =
-        |scope: &Scope| format!("{}, {}", escape(&scope.selector), show_range([scope.from_ms, scope.until_ms]));
+    let describe = |scope: &SelectorWithTimeRange| {
+        format!("{}, {}", escape(&scope.selector), show_range([scope.from_ms, scope.until_ms]))
+    };
     let against = evidence.baseline.as_ref().map(|scope| format!(", against {}", describe(scope))).unwrap_or_default();
     lines.extend([
         format!("profiles {}: {}{against}", quote(&finding.profile_type), describe(&evidence.candidate)),
@@ -98,6 +99,6 @@ pub(super) fn row(finding: &Finding, site: &DataSourceInfo) -> Row {
     Row { weight: 0.0, text: lines.join("\n  "), json }
 }
 
-fn scope_json(scope: &Scope) -> Value {
+fn scope_json(scope: &SelectorWithTimeRange) -> Value {
     json!({ "selector": escape(&scope.selector), "from": show(scope.from_ms), "until": show(scope.until_ms) })
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::kind::group_types_by_measurement;
-use flamelake_analysis::reading::{Note, Reading};
-use flamelake_analysis::report::Report;
+use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
-use flamelake_client::readings::{ReadingsRequest, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, TABLE_ROWS_MAX};
 use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME};
 use futures::future::try_join_all;
 use schemars::JsonSchema;
@@ -49,9 +49,9 @@ struct Ranking<'a> {
 /// The costs of the services that are ranked by one measurement, such as CPU time. They are fetched for the requested time range and for
 /// the range before it.
 struct Costs {
-    now: Report,
+    now: AggregatedProfileReport,
     /// The costs in the preceding period of the same length. A failure here does not fail the tool call.
-    before: Result<Report, ToolError>,
+    before: Result<AggregatedProfileReport, ToolError>,
 }
 
 impl ToolCall for ListServices {
@@ -80,12 +80,13 @@ impl ToolCall for ListServices {
         write_facts(&mut page, first, &context.site);
         for (ranking, costs) in rankings.iter().zip(&costs).skip(1) {
             let name = quote(&short_profile_type_name(&ranking.profiles.type_id));
-            let about = |note: &Note| Note::new(&note.kind, format!("About {name}: {}", note.text));
+            let about =
+                |note: &QueryResultCaveat| QueryResultCaveat::new(&note.kind, format!("About {name}: {}", note.text));
             let notes = costs.now.notes.iter().filter(|note| note.kind != "range_cut").map(about).collect();
-            write_notes(&mut page, &Report { notes, ..costs.now.clone() }, &context.site);
+            write_notes(&mut page, &AggregatedProfileReport { notes, ..costs.now.clone() }, &context.site);
         }
         if let Some(problem) = costs.iter().find_map(|costs| costs.before.as_ref().err()) {
-            page.notes(&[Note::new(
+            page.notes(&[QueryResultCaveat::new(
                 "data_left_out",
                 format!("Changes are unknown. About the time before: {}", problem.0),
             )]);
@@ -162,10 +163,13 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
 }
 
 async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ToolError> {
-    let now =
-        ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(TABLE_ROWS_MAX), ..profiles.request() };
+    let now = CostReportRequest {
+        group_by: vec![SERVICE_NAME.to_owned()],
+        limit: Some(TABLE_ROWS_MAX),
+        ..profiles.request()
+    };
     let start = profiles.range[0];
-    let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
+    let before = CostReportRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
     // If the server shortened the earlier time range because of a limit, treat the earlier costs as unknown. Otherwise, a service that ran
     // only in the part that was cut off would look new.
@@ -188,7 +192,7 @@ fn short_names(types: &[String]) -> String {
 }
 
 /// Builds the row of one service. `own_types` are the service's profile types if they differ from the most common set.
-fn row(place: usize, name: &str, now: &Reading, costs: &Costs, own_types: Option<&[String]>) -> Row {
+fn row(place: usize, name: &str, now: &AggregatedProfileValue, costs: &Costs, own_types: Option<&[String]>) -> Row {
     let mut groups = costs.before.iter().flat_map(|report| &report.groups);
     let before = groups.find(|group| group.labels.get(SERVICE_NAME).map_or("", String::as_str) == name);
     let before = before.map(|group| &group.reading);

@@ -1,7 +1,10 @@
 //! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
-use flamelake_analysis::overview::{KindOverview, LabelCosts, Lead, MissingKind, PlacedFunction, TracePart};
-use flamelake_analysis::reading::Note;
+use flamelake_analysis::overview::{
+    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MeasurementOverview, MissingProfileKind,
+    TraceSamplesInService,
+};
+use flamelake_analysis::reading::QueryResultCaveat;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -44,7 +47,7 @@ impl ToolCall for ServiceOverview {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let Self { service, labels, from, until, max_bytes } = self;
         let profiles = SelectionArgs { service, labels, from, until, ..SelectionArgs::default() }.profiles(context)?;
-        let overview = context.client.overview(&profiles.selector, profiles.range).await?;
+        let overview = context.client.fetch_service_overview(&profiles.selector, profiles.range).await?;
         if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
             return Err(explain_empty(&profiles, context).await);
         }
@@ -96,7 +99,7 @@ impl ToolCall for FindTrace {
         let id = if report.span_id.is_empty() { &report.trace_id } else { &report.span_id };
         let mut page =
             Page::new(max_bytes, Link::for_profiles("services", &profiles).with("find", id).to_url(&context.site));
-        page.notes(&[Note::new("summary", &report.summary)]);
+        page.notes(&[QueryResultCaveat::new("summary", &report.summary)]);
         page.notes(&report.notes);
         add_rows(&mut page, "parts", report.parts.iter().map(part_row), 0.6);
         add_rows(&mut page, "waits", report.waits.iter().map(lead_row), 0.7);
@@ -121,11 +124,11 @@ fn text_row(text: String) -> Row {
     row(text, json)
 }
 
-fn missing_row(missing: &MissingKind) -> Row {
+fn missing_row(missing: &MissingProfileKind) -> Row {
     text_row(format!("not sent by {}: {}", quote(&missing.service), write_advice(&missing.text)))
 }
 
-fn lead_row(lead: &Lead) -> Row {
+fn lead_row(lead: &InvestigationHint) -> Row {
     let place = lead.place.as_ref().map(ToString::to_string);
     let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
     let text = format!("{}: {}{at}\n  {}", escape(&lead.kind), quote(&lead.text), write_call(&lead.to));
@@ -136,8 +139,8 @@ fn lead_row(lead: &Lead) -> Row {
     row(text, json)
 }
 
-fn list_functions(functions: &[PlacedFunction]) -> (String, Vec<Value>) {
-    let describe = |it: &PlacedFunction| {
+fn list_functions(functions: &[FunctionWithHottestLine]) -> (String, Vec<Value>) {
+    let describe = |it: &FunctionWithHottestLine| {
         let place = it.place.as_ref().map(ToString::to_string);
         let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
         let json =
@@ -147,19 +150,19 @@ fn list_functions(functions: &[PlacedFunction]) -> (String, Vec<Value>) {
     functions.iter().take(FUNCTIONS).map(describe).unzip()
 }
 
-fn kind_row(kind: &KindOverview) -> Row {
+fn kind_row(kind: &MeasurementOverview) -> Row {
     let (lines, functions) = list_functions(&kind.functions);
     let [title, name, cost] = [&kind.title, &kind.to.kind, &kind.total.text].map(|text| escape(text));
     let text = format!("{title} (profile_type {name}): {cost}{lines}");
     row(text, json!({ "profile_type": name, "stacks": escape(&kind.to.stacks), "cost": cost, "functions": functions }))
 }
 
-fn costs_row(what: &str, row: &LabelCosts) -> Row {
+fn costs_row(what: &str, row: &EndpointOrPodCosts) -> Row {
     let costs = Vec::from_iter(row.costs.iter().map(|cost| escape(&format!("{} {}", cost.to.kind, cost.text))));
     text_row(format!("{what} {}: {}", quote(&row.value), costs.join(", ")))
 }
 
-fn part_row(part: &TracePart) -> Row {
+fn part_row(part: &TraceSamplesInService) -> Row {
     let (lines, functions) = list_functions(&part.functions);
     let cost = escape(&format!("{} {}", part.title, part.text));
     let [service, endpoint, pod] = [&part.to.service, &part.endpoint, &part.pod].map(|text| quote(text));

@@ -6,13 +6,16 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
-use flamelake_analysis::amount::format_rate_or_amount;
-use flamelake_analysis::compare::{Change, Comparison, SameWork};
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::compare::{Comparison, CostChangeAtEqualLoad, FunctionCostChange};
 use flamelake_analysis::overview::{
-    Destination, EmptyReason, LabelCosts, Lead, Overview, PlacedFunction, TracePart, TraceReport,
+    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, ProfileQueryLink,
+    ServiceOverviewResponse, TraceReport, TraceSamplesInService,
 };
-use flamelake_analysis::reading::{Measure, Note, Reading};
-use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Place, Report};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
+use flamelake_analysis::report::{
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, SourceFileLine,
+};
 use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_api::types::v1::{LabelPair, Labels};
 use flamelake_client::Client;
@@ -22,7 +25,7 @@ use prost::Message;
 use serde_json::json;
 
 use super::*;
-use crate::context::DataSourceInfo;
+use crate::context::McpLinkAndRangeSettings;
 
 const SECOND: i64 = 1_000_000_000;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -119,10 +122,20 @@ fn function_index(query: &str) -> Value {
 }
 
 /// Appends the tree of some paths, which all start with the same function, in preorder.
-fn add_calls(paths: &[(Vec<&str>, i64)], depth: usize, amount: &dyn Fn(i64) -> Amount, rows: &mut Vec<CallRow>) {
+fn add_calls(
+    paths: &[(Vec<&str>, i64)],
+    depth: usize,
+    amount: &dyn Fn(i64) -> CostWithShareOfTotal,
+    rows: &mut Vec<CallerOrCalleeRow>,
+) {
     let sum = |paths: &[(Vec<&str>, i64)]| paths.iter().map(|(_, value)| value).sum::<i64>();
     let Some((first, _)) = paths.first() else { return };
-    rows.push(CallRow { depth, function: first[depth].to_owned(), total: amount(sum(paths)), ..CallRow::default() });
+    rows.push(CallerOrCalleeRow {
+        depth,
+        function: first[depth].to_owned(),
+        total: amount(sum(paths)),
+        ..CallerOrCalleeRow::default()
+    });
     let mut below: BTreeMap<&str, Vec<(Vec<&str>, i64)>> = BTreeMap::new();
     for path in paths.iter().filter(|(names, _)| names.len() > depth + 1) {
         below.entry(path.0[depth + 1]).or_default().push(path.clone());
@@ -133,17 +146,17 @@ fn add_calls(paths: &[(Vec<&str>, i64)], depth: usize, amount: &dyn Fn(i64) -> A
 }
 
 /// Fakes `/api/v1/readings`. Every group and every step has the values of the whole selection.
-fn report(form: &Form) -> Report {
+fn report(form: &Form) -> AggregatedProfileReport {
     let (id, unit, measure, factor, value_unit) = match form.one("query").starts_with(IN_USE) {
-        true => (IN_USE, "bytes", Measure::Average, 1.0 / PROFILES, "bytes"),
-        false => (CPU, "nanoseconds", Measure::Rate, 1.0 / (SECONDS * SECOND as f64), "cores"),
+        true => (IN_USE, "bytes", AggregationMethod::Average, 1.0 / PROFILES, "bytes"),
+        false => (CPU, "nanoseconds", AggregationMethod::Rate, 1.0 / (SECONDS * SECOND as f64), "cores"),
     };
     let sum = 100 * SECOND;
     let range = (form.number("from").unwrap(), form.number("until").unwrap());
     let value = sum as f64 * factor;
-    let text = format_rate_or_amount(value, value_unit);
+    let text = format_rate_or_amount_with_unit(value, value_unit);
     let value_unit = value_unit.to_owned();
-    let whole = Reading {
+    let whole = AggregatedProfileValue {
         sum,
         profiles: 4,
         seconds: SECONDS,
@@ -152,14 +165,19 @@ fn report(form: &Form) -> Report {
         value,
         value_unit,
         text,
-        ..Reading::default()
+        ..AggregatedProfileValue::default()
     };
-    let amount = |sum: i64| Amount::new(sum, sum as f64 * factor, &whole);
-    let mut report = Report::new(vec![id.to_owned()], unit.to_owned(), range, whole.clone());
-    report.places =
-        form.costs().keys().map(|name| ((*name).to_owned(), Place { file: BAD.to_owned(), line: 42 })).collect();
-    report.notes =
-        vec![Note::new("partial_coverage", COVERAGE), Note::new("rows_left_out", "Raise the parameter limit.")];
+    let amount = |sum: i64| CostWithShareOfTotal::new(sum, sum as f64 * factor, &whole);
+    let mut report = AggregatedProfileReport::new(vec![id.to_owned()], unit.to_owned(), range, whole.clone());
+    report.places = form
+        .costs()
+        .keys()
+        .map(|name| ((*name).to_owned(), SourceFileLine { file: BAD.to_owned(), line: 42 }))
+        .collect();
+    report.notes = vec![
+        QueryResultCaveat::new("partial_coverage", COVERAGE),
+        QueryResultCaveat::new("rows_left_out", "Raise the parameter limit."),
+    ];
     report.step_ms = form.number("step").unwrap_or(range.1 - range.0);
     report.timestamps = (range.0..range.1).step_by(report.step_ms as usize).collect();
     let steps = report.timestamps.len();
@@ -170,7 +188,7 @@ fn report(form: &Form) -> Report {
             let labels = [(label.to_owned(), name.to_owned())].into();
             let series = report.series.clone();
             let sums = report.sums.clone();
-            report.groups.push(GroupRow { labels, reading: whole.clone(), share: 0.5, series, sums });
+            report.groups.push(LabelGroupRow { labels, reading: whole.clone(), share: 0.5, series, sums });
         }
     }
     for (name, [own, total]) in form.costs() {
@@ -200,7 +218,7 @@ fn report(form: &Form) -> Report {
 }
 
 fn comparison() -> Comparison {
-    let change = |function: &str, baseline, candidate| Change {
+    let change = |function: &str, baseline, candidate| FunctionCostChange {
         function: function.to_owned(),
         baseline,
         candidate,
@@ -210,7 +228,11 @@ fn comparison() -> Comparison {
         relative: None,
         p: 1e-9,
         p_adjusted: 1e-7,
-        same_work: SameWork { change: candidate - baseline, text: "+0.400 cores".to_owned(), ..SameWork::default() },
+        same_work: CostChangeAtEqualLoad {
+            change: candidate - baseline,
+            text: "+0.400 cores".to_owned(),
+            ..CostChangeAtEqualLoad::default()
+        },
     };
     let changed = vec![change("json.Marshal", 0.1, 0.5), change(BAD, 0.0, 0.01)];
     Comparison {
@@ -224,21 +246,31 @@ fn comparison() -> Comparison {
     }
 }
 
-fn lead() -> Lead {
+fn lead() -> InvestigationHint {
     let bad = || BAD.to_owned();
-    let to = Destination { service: bad(), labels: bad(), function: bad(), ..Destination::default() };
-    Lead { kind: "spike".to_owned(), text: bad(), place: Some(Place { file: bad(), line: 42 }), to }
+    let to = ProfileQueryLink { service: bad(), labels: bad(), function: bad(), ..ProfileQueryLink::default() };
+    InvestigationHint {
+        kind: "spike".to_owned(),
+        text: bad(),
+        place: Some(SourceFileLine { file: bad(), line: 42 }),
+        to,
+    }
 }
 
-fn overview() -> Overview {
+fn overview() -> ServiceOverviewResponse {
     let findings = serde_json::from_value(findings()["findings"].take()).unwrap();
-    let pods = vec![LabelCosts { value: BAD.to_owned(), costs: Vec::new() }];
-    Overview { findings, leads: vec![lead()], pods, ..Overview::default() }
+    let pods = vec![EndpointOrPodCosts { value: BAD.to_owned(), costs: Vec::new() }];
+    ServiceOverviewResponse { findings, leads: vec![lead()], pods, ..ServiceOverviewResponse::default() }
 }
 
 fn trace() -> TraceReport {
-    let functions = vec![PlacedFunction { function: BAD.to_owned(), ..PlacedFunction::default() }];
-    let parts = vec![TracePart { endpoint: BAD.to_owned(), functions, to: lead().to, ..TracePart::default() }];
+    let functions = vec![FunctionWithHottestLine { function: BAD.to_owned(), ..FunctionWithHottestLine::default() }];
+    let parts = vec![TraceSamplesInService {
+        endpoint: BAD.to_owned(),
+        functions,
+        to: lead().to,
+        ..TraceSamplesInService::default()
+    }];
     TraceReport { parts, waits: vec![lead()], ..TraceReport::default() }
 }
 
@@ -252,7 +284,7 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
         "/api/v1/findings" => Json(findings()).into_response(),
         "/api/v1/functions" => Json(function_index(uri.query().unwrap())).into_response(),
         "/api/v1/readings" => Json(report(&Form::parse(str::from_utf8(&body).unwrap()))).into_response(),
-        "/api/v1/readings/why-empty" => Json(EmptyReason::default()).into_response(),
+        "/api/v1/readings/why-empty" => Json(EmptyResultReason::default()).into_response(),
         "/api/v1/overview" => Json(overview()).into_response(),
         "/api/v1/traces" => Json(trace()).into_response(),
         "/api/v1/compare" => Json(comparison()).into_response(),
@@ -261,7 +293,8 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
 }
 
 async fn ask(name: &str, arguments: Value) -> Result<Answer, ToolError> {
-    let site = DataSourceInfo { page: "http://flame.example/".to_owned(), ..DataSourceInfo::default() };
+    let site =
+        McpLinkAndRangeSettings { page: "http://flame.example/".to_owned(), ..McpLinkAndRangeSettings::default() };
     let client = Client::in_process(Router::new().fallback(fake_server), None);
     let context = Context { client, site, now_ms: NOW };
     call(name, arguments.as_object().unwrap().clone(), &context).await.expect("the tool exists")

@@ -7,22 +7,22 @@ use crate::clock::SystemClock;
 
 const MIB: usize = 1 << 20;
 
-fn budget(pressure: MemoryPressure) -> Arc<QueryBudget> {
-    QueryBudget::new(128 << 20, pressure, SystemClock::shared())
+fn budget(pressure: MemoryPressure) -> Arc<QueryMemoryBudget> {
+    QueryMemoryBudget::new(128 << 20, pressure, SystemClock::shared())
 }
 
 /// Returns whether the attempt that succeeded was a frugal one.
-async fn grow(budget: &Arc<QueryBudget>, mebibytes: usize) -> Result<bool, QueryTooLarge> {
+async fn grow(budget: &Arc<QueryMemoryBudget>, mebibytes: usize) -> Result<bool, QueryTooLarge> {
     let query = || async {
         let mut charge = MemoryReservation::empty();
         for size in 1..=mebibytes {
-            charge.set(size * MIB).await;
+            charge.resize_to_bytes(size * MIB).await;
             assert!(budget.reserved_bytes() <= 132 << 20, "only small queries may exceed the budget");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         QueryMemoryAccount::current().should_save_memory()
     };
-    budget.run(query).await
+    budget.run_query(query).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -30,7 +30,7 @@ async fn queries_that_fit_alone_all_succeed() {
     let budget = budget(MemoryPressure::unlimited());
     let outcomes = join_all((0..8).map(|_| grow(&budget, 100))).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
-    assert_eq!((budget.reserved_bytes(), budget.restarts_and_refusals()), (0, (7, 0)));
+    assert_eq!((budget.reserved_bytes(), budget.restarted_and_refused_query_counts()), (0, (7, 0)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,30 +59,30 @@ async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
     let budget = budget(MemoryPressure::unlimited());
     let error = grow(&budget, 129).await.unwrap_err().to_string();
     assert!(error.contains("128 MiB") && error.contains("select fewer services"), "{error}");
-    assert_eq!((budget.reserved_bytes(), budget.restarts_and_refusals()), (0, (1, 1)));
+    assert_eq!((budget.reserved_bytes(), budget.restarted_and_refused_query_counts()), (0, (1, 1)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_small_queries_run_in_a_process_that_is_full() {
-    let budget = budget(MemoryPressure::with_probe(100, || Some(100)));
+    let budget = budget(MemoryPressure::with_limit_and_usage_probe(100, || Some(100)));
     assert_eq!(grow(&budget, 2).await, Ok(false));
     assert!(grow(&budget, 3).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
-    let budget = budget(MemoryPressure::with_probe(10 << 20, || Some(0)));
+    let budget = budget(MemoryPressure::with_limit_and_usage_probe(10 << 20, || Some(0)));
     let query = || async {
         let mut charge = MemoryReservation::empty();
-        let granted = [10, 11].map(|mebibytes| charge.try_add(mebibytes * MIB));
+        let granted = [10, 11].map(|mebibytes| charge.try_reserve_more_bytes(mebibytes * MIB));
         (granted, budget.reserved_bytes())
     };
-    assert_eq!((budget.run(query).await, budget.reserved_bytes()), (Ok(([true, false], 10 << 20)), 0));
+    assert_eq!((budget.run_query(query).await, budget.reserved_bytes()), (Ok(([true, false], 10 << 20)), 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn small_queries_do_not_measure_the_process() {
-    let budget = budget(MemoryPressure::with_probe(100, || panic!("measured")));
+    let budget = budget(MemoryPressure::with_limit_and_usage_probe(100, || panic!("measured")));
     assert_eq!(grow(&budget, 2).await, Ok(false));
 }
 
@@ -93,5 +93,5 @@ async fn a_query_within_a_query_is_a_part_of_it() {
         let _held = MemoryReservation::reserve(100 * MIB).await;
         grow(&budget, 30).await
     };
-    assert!(budget.run(outer).await.is_err());
+    assert!(budget.run_query(outer).await.is_err());
 }

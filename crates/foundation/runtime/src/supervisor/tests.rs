@@ -43,7 +43,7 @@ async fn parts_stop_in_reverse_order() {
     let events = EventLog::default();
     supervisor.spawn_task("first", SECOND, until_stopped(&events, "first"));
     let hook = events.clone();
-    supervisor.on_stop("second", SECOND, async move { hook.record("second") });
+    supervisor.add_shutdown_hook("second", SECOND, async move { hook.record("second") });
     supervisor.spawn_task("third", SECOND, until_stopped(&events, "third"));
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
     assert_eq!(events.read(), ["third", "second", "first"]);
@@ -56,7 +56,7 @@ async fn a_part_that_is_late_is_cut_off() {
     let events = EventLog::default();
     supervisor.spawn_task("first", SECOND, until_stopped(&events, "first"));
     supervisor.spawn_task("stuck", SECOND, |_| async { std::future::pending::<Result<(), Infallible>>().await });
-    supervisor.on_stop("stuck too", SECOND, std::future::pending());
+    supervisor.add_shutdown_hook("stuck too", SECOND, std::future::pending());
     let started = tokio::time::Instant::now();
     assert_eq!(supervisor.run_until(async {}).await, Ok(()));
     assert_eq!(started.elapsed().as_secs(), 2);

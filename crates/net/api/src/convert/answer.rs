@@ -2,12 +2,12 @@
 //! called a partial answer. This module also splits it into chunks for streaming between processes.
 
 use bytes::{Buf as _, Bytes};
-use flamelake_model::heatmap::HeatmapDots;
+use flamelake_model::heatmap::HeatmapDotsForGroupByValues;
 use flamelake_model::query::{
-    ExemplarCandidate, PartialAnswer, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries, QueryStats,
-    TimeSpan,
+    ExemplarCandidate, PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries,
+    QueryStats, TimeSpan,
 };
-use flamelake_model::top_k::{PrunedTreeSet, TopKRequest};
+use flamelake_model::top_k::{HeaviestNodesRequest, PrunedTreeSet};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -22,7 +22,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// Encodes the query result of one process as a sequence of chunks for streaming. The last chunk carries an end marker with the total size
 /// and the query's statistics.
-pub fn answer_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerChunk> {
+pub fn encode_answer_as_chunks(answer: PartialResultWithStats) -> impl Iterator<Item = v1::AnswerChunk> {
     let mut rest = Bytes::from(v1::PartialResult::from(answer.result).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
     let mut end = Some(end);
@@ -37,25 +37,28 @@ pub fn answer_chunks(answer: PartialAnswer) -> impl Iterator<Item = v1::AnswerCh
 /// Reassembles a query result that another process has streamed in chunks. The result is valid only once the last chunk, which carries an
 /// end marker, has arrived.
 #[derive(Debug)]
-pub struct AnswerAssembler {
+pub struct QueryAnswerChunkAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
     /// Which call tree nodes the query asked for. This request also holds the call tries that the querier has cached, so that the result
     /// can refer to them by ID. A call trie is a call tree without its costs.
-    demand: TopKRequest,
+    demand: HeaviestNodesRequest,
 }
 
-impl AnswerAssembler {
+impl QueryAnswerChunkAssembler {
     /// Creates an assembler for the result of `query`. The encoded result may have at most `bytes_max` bytes.
     pub fn new(query: &PartialQuery, bytes_max: usize) -> Self {
-        let demand =
-            if let PartialQuery::TreeSet { demand, .. } = query { demand.clone() } else { TopKRequest::default() };
+        let demand = if let PartialQuery::TreeSet { demand, .. } = query {
+            demand.clone()
+        } else {
+            HeaviestNodesRequest::default()
+        };
         Self { data: Vec::new(), bytes_max, end: None, demand }
     }
 
     /// Appends the next chunk. Fails with `resource_exhausted` if the answer exceeds the size limit.
-    pub fn push(&mut self, chunk: v1::AnswerChunk) -> Result<(), StatusError> {
+    pub fn add_chunk(&mut self, chunk: v1::AnswerChunk) -> Result<(), StatusError> {
         if self.end.is_some() {
             return Err(incomplete_answer("a chunk arrived after the end marker"));
         }
@@ -77,7 +80,7 @@ impl AnswerAssembler {
     }
 
     /// Decodes the answer. Fails with `unavailable` if it is incomplete.
-    pub fn finish(self) -> Result<PartialAnswer, StatusError> {
+    pub fn finish(self) -> Result<PartialResultWithStats, StatusError> {
         let end = self.end.ok_or_else(|| incomplete_answer("the stream closed before the end marker arrived"))?;
         if end.bytes != self.data.len() as u64 {
             return Err(incomplete_answer("the received size differs from the size in the end marker"));
@@ -85,7 +88,10 @@ impl AnswerAssembler {
         let result = v1::PartialResult::decode(Bytes::from(self.data)).map_err(|error| {
             StatusError::internal(format!("cannot decode the partial query result from another process: {error}"))
         })?;
-        Ok(PartialAnswer { result: decode_result(result, self.demand)?, stats: end.stats.unwrap_or_default().into() })
+        Ok(PartialResultWithStats {
+            result: decode_result(result, self.demand)?,
+            stats: end.stats.unwrap_or_default().into(),
+        })
     }
 }
 
@@ -129,7 +135,7 @@ impl From<PartialResult> for v1::PartialResult {
     }
 }
 
-fn decode_result(result: v1::PartialResult, demand: TopKRequest) -> Result<PartialResult, StatusError> {
+fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Result<PartialResult, StatusError> {
     let Some(result) = result.result else {
         return Err(StatusError::internal(
             "another process sent a kind of query result that this version does not support: finish the upgrade",
@@ -151,9 +157,9 @@ fn decode_result(result: v1::PartialResult, demand: TopKRequest) -> Result<Parti
         kind::Result::FunctionSeries(series) => PartialResult::FunctionSeries(series.try_into()?),
         kind::Result::Coverage(coverage) => PartialResult::Coverage(coverage.try_into()?),
         kind::Result::Functions(index) => PartialResult::Functions(index.into()),
-        kind::Result::Heatmap(list) => {
-            PartialResult::Heatmap(list.groups.into_iter().map(HeatmapDots::try_from).collect::<Result<_, _>>()?)
-        }
+        kind::Result::Heatmap(list) => PartialResult::Heatmap(
+            list.groups.into_iter().map(HeatmapDotsForGroupByValues::try_from).collect::<Result<_, _>>()?,
+        ),
         kind::Result::TimeSpan(kind::TimeSpan { min_ns, max_ns }) => PartialResult::TimeSpan(
             min_ns.zip(max_ns).map(|(min, max)| TimeSpan { min: TimestampNs(min), max: TimestampNs(max) }),
         ),

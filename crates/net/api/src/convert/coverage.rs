@@ -1,7 +1,9 @@
 //! Converts two kinds of values to and from the protobuf messages of `flamelake.query.v1`. One is push coverage, which says which processes
 //! pushed profiles and when. The other is the filters that select profiled processes.
 
-use flamelake_model::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushSummary};
+use flamelake_model::coverage::{
+    ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, SampleSumsForGroupByValues,
+};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::{Labels, StatusError};
 
@@ -45,8 +47,8 @@ impl From<v1::ProcessFilter> for ProcessFilter {
     }
 }
 
-impl From<PushCoverage> for partial_result::Coverage {
-    fn from(coverage: PushCoverage) -> Self {
+impl From<PushTimesAndSums> for partial_result::Coverage {
+    fn from(coverage: PushTimesAndSums) -> Self {
         Self {
             cell_ms: coverage.cell_ms,
             new_sample_labels: encode_sample_labels(&coverage.new_sample_labels),
@@ -56,7 +58,7 @@ impl From<PushCoverage> for partial_result::Coverage {
     }
 }
 
-impl TryFrom<partial_result::Coverage> for PushCoverage {
+impl TryFrom<partial_result::Coverage> for PushTimesAndSums {
     type Error = StatusError;
 
     fn try_from(coverage: partial_result::Coverage) -> Result<Self, StatusError> {
@@ -64,23 +66,28 @@ impl TryFrom<partial_result::Coverage> for PushCoverage {
             cell_ms: coverage.cell_ms.max(1),
             new_sample_labels: decode_sample_labels(&coverage.new_sample_labels),
             has_states: coverage.has_states,
-            processes: coverage.processes.into_iter().map(ProcessPushCoverage::try_from).collect::<Result<_, _>>()?,
+            processes: coverage
+                .processes
+                .into_iter()
+                .map(ProcessPushTimesAndSums::try_from)
+                .collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<ProcessPushCoverage> for v1::ProcessCoverage {
-    fn from(process: ProcessPushCoverage) -> Self {
-        let summary =
-            |PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| process_coverage::Burst {
+impl From<ProcessPushTimesAndSums> for v1::ProcessCoverage {
+    fn from(process: ProcessPushTimesAndSums) -> Self {
+        let summary = |ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| {
+            process_coverage::Burst {
                 first_ms,
                 to_last_ms: last_ms.wrapping_sub(first_ms),
                 to_end_ms: end_ms.wrapping_sub(first_ms),
                 pushes,
                 timed_pushes,
                 duration_ns,
-            };
-        let group = |GroupSumsByPushSummary { group, sums }| {
+            }
+        };
+        let group = |SampleSumsForGroupByValues { group, sums }| {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
@@ -92,7 +99,7 @@ impl From<ProcessPushCoverage> for v1::ProcessCoverage {
     }
 }
 
-impl TryFrom<v1::ProcessCoverage> for ProcessPushCoverage {
+impl TryFrom<v1::ProcessCoverage> for ProcessPushTimesAndSums {
     type Error = StatusError;
 
     fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {
@@ -105,7 +112,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessPushCoverage {
                 "the query result from another process is malformed: it has totals for pushes that are missing from its list of pushes",
             ));
         }
-        let summary = |summary: process_coverage::Burst| PushSummary {
+        let summary = |summary: process_coverage::Burst| ConsecutivePushesSummary {
             first_ms: summary.first_ms,
             last_ms: summary.first_ms.wrapping_add(summary.to_last_ms),
             end_ms: summary.first_ms.wrapping_add(summary.to_end_ms),
@@ -113,7 +120,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessPushCoverage {
             timed_pushes: summary.timed_pushes,
             duration_ns: summary.duration_ns,
         };
-        let group = |sums: process_coverage::Sums| GroupSumsByPushSummary {
+        let group = |sums: process_coverage::Sums| SampleSumsForGroupByValues {
             group: sums.group.into_iter().map(|value| value.value).collect(),
             sums: sums.bursts.into_iter().zip(sums.sums).collect(),
         };

@@ -3,10 +3,10 @@
 //! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
 use flamelake_model::function_series::{
-    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
-    PartialFunctionSeries, TotalPoint,
+    AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector,
+    FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
 };
-use flamelake_model::function_sums::FunctionSums;
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::flamelake::query::v1;
@@ -33,8 +33,8 @@ pub(super) fn function_match(functions: Option<Functions>) -> Result<FunctionSel
     })
 }
 
-impl From<FunctionSeries> for partial_result::FunctionSeries {
-    fn from(series: FunctionSeries) -> Self {
+impl From<FunctionSeriesResult> for partial_result::FunctionSeries {
+    fn from(series: FunctionSeriesResult) -> Self {
         Self {
             functions: series.functions.into_iter().map(v1::FunctionPoints::from).collect(),
             totals: series.totals.into_iter().map(v1::FunctionPoints::from).collect(),
@@ -42,19 +42,19 @@ impl From<FunctionSeries> for partial_result::FunctionSeries {
     }
 }
 
-impl TryFrom<partial_result::FunctionSeries> for FunctionSeries {
+impl TryFrom<partial_result::FunctionSeries> for FunctionSeriesResult {
     type Error = StatusError;
 
     fn try_from(series: partial_result::FunctionSeries) -> Result<Self, StatusError> {
         Ok(Self {
-            functions: series.functions.into_iter().map(PartialFunctionSeries::try_from).collect::<Result<_, _>>()?,
-            totals: series.totals.into_iter().map(FunctionTotals::try_from).collect::<Result<_, _>>()?,
+            functions: series.functions.into_iter().map(TimeSeriesOfFunction::try_from).collect::<Result<_, _>>()?,
+            totals: series.totals.into_iter().map(AllFunctionsTotalSeries::try_from).collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<&FunctionSums> for partial_result::FunctionSums {
-    fn from(table: &FunctionSums) -> Self {
+impl From<&SelfAndTotalByFunction> for partial_result::FunctionSums {
+    fn from(table: &SelfAndTotalByFunction) -> Self {
         Self {
             names: table.iter().map(|(name, _)| name).collect(),
             name_lengths: table.iter().map(|(name, _)| name.len() as u32).collect(),
@@ -64,7 +64,7 @@ impl From<&FunctionSums> for partial_result::FunctionSums {
     }
 }
 
-impl TryFrom<partial_result::FunctionSums> for FunctionSums {
+impl TryFrom<partial_result::FunctionSums> for SelfAndTotalByFunction {
     type Error = StatusError;
 
     fn try_from(columns: partial_result::FunctionSums) -> Result<Self, StatusError> {
@@ -83,8 +83,8 @@ impl TryFrom<partial_result::FunctionSums> for FunctionSums {
     }
 }
 
-impl From<PartialFunctionSeries> for v1::FunctionPoints {
-    fn from(PartialFunctionSeries { group, function, points }: PartialFunctionSeries) -> Self {
+impl From<TimeSeriesOfFunction> for v1::FunctionPoints {
+    fn from(TimeSeriesOfFunction { group, function, points }: TimeSeriesOfFunction) -> Self {
         Self {
             group: values(group),
             function,
@@ -95,7 +95,7 @@ impl From<PartialFunctionSeries> for v1::FunctionPoints {
     }
 }
 
-impl TryFrom<v1::FunctionPoints> for PartialFunctionSeries {
+impl TryFrom<v1::FunctionPoints> for TimeSeriesOfFunction {
     type Error = StatusError;
 
     fn try_from(columns: v1::FunctionPoints) -> Result<Self, StatusError> {
@@ -113,8 +113,8 @@ impl TryFrom<v1::FunctionPoints> for PartialFunctionSeries {
     }
 }
 
-impl From<FunctionTotals> for v1::FunctionPoints {
-    fn from(FunctionTotals { group, points }: FunctionTotals) -> Self {
+impl From<AllFunctionsTotalSeries> for v1::FunctionPoints {
+    fn from(AllFunctionsTotalSeries { group, points }: AllFunctionsTotalSeries) -> Self {
         Self {
             group: values(group),
             function: String::new(),
@@ -125,12 +125,12 @@ impl From<FunctionTotals> for v1::FunctionPoints {
     }
 }
 
-impl TryFrom<v1::FunctionPoints> for FunctionTotals {
+impl TryFrom<v1::FunctionPoints> for AllFunctionsTotalSeries {
     type Error = StatusError;
 
     fn try_from(columns: v1::FunctionPoints) -> Result<Self, StatusError> {
         let times = timestamps(&columns)?;
-        let point = |(timestamp, value)| TotalPoint { timestamp, value };
+        let point = |(timestamp, value)| AllFunctionsTotalPoint { timestamp, value };
         let points = times.into_iter().zip(columns.totals).map(point).collect();
         Ok(Self { group: group(columns.group), points })
     }

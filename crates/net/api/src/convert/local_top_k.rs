@@ -1,16 +1,16 @@
-//! Converts `LocalTopK` and `TopKRequest` to and from the protobuf messages of `flamelake.query.v1`. `LocalTopK` holds the costliest call
-//! tree nodes that one ingester or store-gateway has found. `TopKRequest` is the querier's request for such nodes.
+//! Converts `HeaviestNodesOfOneServer` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. `HeaviestNodesOfOneServer` holds the costliest call
+//! tree nodes that one ingester or store-gateway has found. `HeaviestNodesRequest` is the querier's request for such nodes.
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{LocalTopK, LocalTopKNode, TopKRequest};
+use flamelake_model::top_k::{HeaviestNodesOfOneServer, HeaviestNodesRequest, LocalTopKNode};
 use flamelake_model::{StatusError, common_divisor};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 
-impl From<&LocalTopK> for v1::Treetop {
-    fn from(top: &LocalTopK) -> Self {
+impl From<&HeaviestNodesOfOneServer> for v1::Treetop {
+    fn from(top: &HeaviestNodesOfOneServer) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
         // To save space, send a list of costs as an empty list if all its entries are 0. This happens to `rests`, the costs of omitted
@@ -26,12 +26,12 @@ impl From<&LocalTopK> for v1::Treetop {
             values: column(|node| node.value),
             rests: column(|node| node.rest),
             unit,
-            bound: top.omitted_total_max(),
+            bound: top.max_total_of_omitted_node(),
         }
     }
 }
 
-impl TryFrom<v1::Treetop> for LocalTopK {
+impl TryFrom<v1::Treetop> for HeaviestNodesOfOneServer {
     type Error = StatusError;
 
     fn try_from(top: v1::Treetop) -> Result<Self, StatusError> {
@@ -45,23 +45,23 @@ impl TryFrom<v1::Treetop> for LocalTopK {
                 rest: number(&top.rests, at)?,
             })
         };
-        // If a column is malformed, `nodes` stays empty, and `LocalTopK::new` then returns the error.
+        // If a column is malformed, `nodes` stays empty, and `HeaviestNodesOfOneServer::new` then returns the error.
         let nodes = (0..top.parent_distances.len()).map(node).collect::<Option<Vec<_>>>().unwrap_or_default();
         Self::new(top.names, nodes, top.bound)
     }
 }
 
-impl From<&TopKRequest> for kind::Demand {
-    fn from(demand: &TopKRequest) -> Self {
+impl From<&HeaviestNodesRequest> for kind::Demand {
+    fn from(demand: &HeaviestNodesRequest) -> Self {
         Self { heaviest: demand.heaviest as u64, floor: demand.floor, listed: demand.listed.as_deref().map(Into::into) }
     }
 }
 
-impl TryFrom<kind::Demand> for TopKRequest {
+impl TryFrom<kind::Demand> for HeaviestNodesRequest {
     type Error = StatusError;
 
     fn try_from(demand: kind::Demand) -> Result<Self, StatusError> {
-        let listed = demand.listed.map(LocalTopK::try_from).transpose()?.map(Arc::new);
+        let listed = demand.listed.map(HeaviestNodesOfOneServer::try_from).transpose()?.map(Arc::new);
         Ok(Self {
             heaviest: usize::try_from(demand.heaviest).unwrap_or(usize::MAX),
             floor: demand.floor,
@@ -79,11 +79,11 @@ mod tests {
     fn a_column_of_zeros_is_left_out_and_a_short_one_is_refused() {
         for (value, rest) in [(0, 0), (6, 0), (0, 9), (6, 9)] {
             let nodes = vec![LocalTopKNode::default(), LocalTopKNode { parent: 0, name: 0, value, rest }];
-            let top = LocalTopK::new(vec!["a".to_owned()], nodes, 0).unwrap();
+            let top = HeaviestNodesOfOneServer::new(vec!["a".to_owned()], nodes, 0).unwrap();
             let sent = v1::Treetop::from(&top);
             assert_eq!((sent.values.is_empty(), sent.rests.is_empty()), (value == 0, rest == 0));
-            assert!(LocalTopK::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
-            assert_eq!(LocalTopK::try_from(sent), Ok(top));
+            assert!(HeaviestNodesOfOneServer::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
+            assert_eq!(HeaviestNodesOfOneServer::try_from(sent), Ok(top));
         }
     }
 }

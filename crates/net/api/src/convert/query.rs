@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::PushCoverageQuery;
+use flamelake_model::coverage::PushTimesAndSumsQuery;
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, ProfileSelectionCriteria, SampleFilter,
+    TimeSeriesQuery,
 };
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::top_k::TopKRequest;
+use flamelake_model::top_k::HeaviestNodesRequest;
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 
 use super::bytes16;
@@ -21,7 +22,7 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 use crate::flamelake::query::v1::partial_query::Kind;
 use crate::flamelake::{ingester, storegateway};
-use crate::roles::{IngesterQuery, LogWatermark, StoreGatewayQuery};
+use crate::roles::{IngesterQuery, LastLogPositionInBlocks, StoreGatewayQuery};
 
 impl From<&PartialQuery> for v1::PartialQuery {
     fn from(query: &PartialQuery) -> Self {
@@ -136,7 +137,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
     type Error = StatusError;
 
     fn try_from(query: v1::PartialQuery) -> Result<Self, StatusError> {
-        let selection = Selection::try_from(query.selection.ok_or_else(|| missing("selection"))?)?;
+        let selection = ProfileSelectionCriteria::try_from(query.selection.ok_or_else(|| missing("selection"))?)?;
         let filter = SampleFilter::try_from(query.filter.unwrap_or_default())?;
         Ok(match query.kind.ok_or_else(|| missing("kind"))? {
             Kind::LabelNames(_) => Self::LabelNames(selection),
@@ -144,15 +145,20 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             Kind::Series(kind::Series { label_names }) => Self::Series { selection, label_names },
             Kind::Tree(kind::Tree { demand: None, whole: None }) => Self::Tree { selection, filter },
             Kind::Tree(kind::Tree { demand, whole }) => {
-                let demand = demand.map(TopKRequest::try_from).transpose()?.unwrap_or_default();
-                Self::TreeSet { selection, filter, demand: TopKRequest { whole: whole.map(Into::into), ..demand } }
+                let demand = demand.map(HeaviestNodesRequest::try_from).transpose()?.unwrap_or_default();
+                Self::TreeSet {
+                    selection,
+                    filter,
+                    demand: HeaviestNodesRequest { whole: whole.map(Into::into), ..demand },
+                }
             }
             Kind::Pprof(kind::Pprof { go_pgo, shown }) => {
                 let go_pgo = go_pgo.map(|pgo| GoPgoOptions {
                     keep_locations: pgo.keep_locations,
                     aggregate_callees: pgo.aggregate_callees,
                 });
-                let shown = shown.map(flamelake_model::top_k::LocalTopK::try_from).transpose()?.map(Into::into);
+                let shown =
+                    shown.map(flamelake_model::top_k::HeaviestNodesOfOneServer::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
             Kind::TimeSeries(series) => {
@@ -163,7 +169,10 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 Self::TimeSeries(TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars })
             }
             Kind::FunctionSeries(kind::FunctionSeries { functions, as_sums: true, .. }) => Self::FunctionSums {
-                selection: Selection { range: filter.within.ok_or_else(|| missing("range"))?, ..selection },
+                selection: ProfileSelectionCriteria {
+                    range: filter.within.ok_or_else(|| missing("range"))?,
+                    ..selection
+                },
                 filter: SampleFilter { within: None, ..filter },
                 functions: function_match(functions)?,
             },
@@ -185,7 +194,14 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 check_step(cell_ms)?;
                 let profile_ids = filter.profile_ids;
                 let sample_labels = decode_sample_labels(&sample_labels);
-                Self::Coverage(PushCoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels, may_pool })
+                Self::Coverage(PushTimesAndSumsQuery {
+                    selection,
+                    profile_ids,
+                    group_by,
+                    cell_ms,
+                    sample_labels,
+                    may_pool,
+                })
             }
             Kind::TimeSpan(_) => Self::TimeSpan(selection),
             Kind::Filtered(filtered) => decode_filtered(*filtered)?,
@@ -205,8 +221,8 @@ fn missing(what: &str) -> StatusError {
     StatusError::invalid_argument(format!("the query from another process is incomplete: it has no {what}"))
 }
 
-impl From<&Selection> for v1::Selection {
-    fn from(selection: &Selection) -> Self {
+impl From<&ProfileSelectionCriteria> for v1::Selection {
+    fn from(selection: &ProfileSelectionCriteria) -> Self {
         let op = |op: MatchOp| match op {
             MatchOp::Equal => v1::matcher::Op::Equal,
             MatchOp::NotEqual => v1::matcher::Op::NotEqual,
@@ -227,13 +243,13 @@ impl From<&Selection> for v1::Selection {
     }
 }
 
-impl TryFrom<v1::Selection> for Selection {
+impl TryFrom<v1::Selection> for ProfileSelectionCriteria {
     type Error = StatusError;
 
     fn try_from(selection: v1::Selection) -> Result<Self, StatusError> {
         let profile_type = match selection.profile_type.as_str() {
             "" => None,
-            id => Some(ProfileType::parse(id).map_err(|error| StatusError::from_coded(&error))?),
+            id => Some(ProfileType::parse(id).map_err(|error| StatusError::from_error_with_code(&error))?),
         };
         let matcher = |matcher: &v1::Matcher| {
             let op = match matcher.op() {
@@ -251,7 +267,7 @@ impl TryFrom<v1::Selection> for Selection {
         };
         let matchers = selection.matchers.iter().map(matcher).collect::<Result<Vec<_>, _>>()?;
         let range = TimeRange::new(TimestampMs(selection.start_ms), TimestampMs(selection.end_ms))
-            .map_err(|error| StatusError::from_coded(&error))?;
+            .map_err(|error| StatusError::from_error_with_code(&error))?;
         Ok(Self { profile_type, selector: Selector::from_matchers(matchers), range })
     }
 }
@@ -285,7 +301,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
             call_site: filter.call_site,
             stacks: None,
             processes: filter.processes.map(|processes| Arc::new(processes.into())),
-            within: within.transpose().map_err(|error| StatusError::from_coded(&error))?,
+            within: within.transpose().map_err(|error| StatusError::from_error_with_code(&error))?,
             through: filter.through.clone(),
             leaf_skips: filter.leaf_skips.iter().map(|text| FunctionRegex::new(text)).collect::<Result<_, _>>()?,
         })
@@ -294,7 +310,8 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
 
 impl From<&IngesterQuery> for ingester::v1::QueryRequest {
     fn from(request: &IngesterQuery) -> Self {
-        let mark = |mark: &LogWatermark| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
+        let mark =
+            |mark: &LastLogPositionInBlocks| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
         Self {
             tenant: request.tenant.to_string(),
             catalog_version: request.catalog_version,
@@ -308,7 +325,7 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
     type Error = StatusError;
 
     fn try_from(request: ingester::v1::QueryRequest) -> Result<Self, StatusError> {
-        let mark = |mark: ingester::v1::Watermark| LogWatermark { log: mark.log, through: mark.through };
+        let mark = |mark: ingester::v1::Watermark| LastLogPositionInBlocks { log: mark.log, through: mark.through };
         Ok(Self {
             tenant: parse_tenant_id(&request.tenant)?,
             catalog_version: request.catalog_version,
@@ -344,5 +361,5 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
 
 /// Parses the tenant ID in a request from another server process.
 pub fn parse_tenant_id(text: &str) -> Result<TenantId, StatusError> {
-    TenantId::parse(text).map_err(|error| StatusError::from_coded(&error))
+    TenantId::parse(text).map_err(|error| StatusError::from_error_with_code(&error))
 }

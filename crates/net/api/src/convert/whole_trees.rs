@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use flamelake_model::top_k::{
-    CallTrie, CompleteTreeConditions, QuerierCachedTries, SourceTree, TopKRequest, TreeSet, TrieId,
+    CallTreeOfDataSource, CallTreeSet, CallTrie, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees,
+    HeaviestNodesRequest, TrieId,
 };
 use flamelake_model::{ExactDivisor, StatusError, common_divisor};
 
@@ -13,26 +14,26 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::trie_values::Trie;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&CompleteTreeConditions> for partial_query::WholeTrees {
-    fn from(whole: &CompleteTreeConditions) -> Self {
+impl From<&ConditionsForSendingCompleteTrees> for partial_query::WholeTrees {
+    fn from(whole: &ConditionsForSendingCompleteTrees) -> Self {
         Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.ids().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for CompleteTreeConditions {
+impl From<partial_query::WholeTrees> for ConditionsForSendingCompleteTrees {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known = QuerierCachedTries::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
+        let known = CallTriesCachedByQuerier::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
 
 /// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
 /// cached a trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[SourceTree], known: &QuerierCachedTries) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[CallTreeOfDataSource], known: &CallTriesCachedByQuerier) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &SourceTree, known: &QuerierCachedTries) -> v1::TrieValues {
+fn encode_tree(tree: &CallTreeOfDataSource, known: &CallTriesCachedByQuerier) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
@@ -51,16 +52,22 @@ fn encode_tree(tree: &SourceTree, known: &QuerierCachedTries) -> v1::TrieValues 
 }
 
 /// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
-pub(super) fn decode_trees(sent: partial_result::Trees, demand: TopKRequest) -> Result<TreeSet, StatusError> {
+pub(super) fn decode_trees(
+    sent: partial_result::Trees,
+    demand: HeaviestNodesRequest,
+) -> Result<CallTreeSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
-    let mut trees = TreeSet::new(demand);
+    let mut trees = CallTreeSet::new(demand);
     for tree in sent.trees {
         trees.add(decode_tree(tree, &known)?);
     }
     Ok(trees)
 }
 
-fn decode_tree(sent: v1::TrieValues, known: &Arc<QuerierCachedTries>) -> Result<SourceTree, StatusError> {
+fn decode_tree(
+    sent: v1::TrieValues,
+    known: &Arc<CallTriesCachedByQuerier>,
+) -> Result<CallTreeOfDataSource, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
@@ -78,8 +85,8 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<QuerierCachedTries>) -> Result<
     for value in &mut values {
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
-    let tree = SourceTree::from_sorted_values(trie, &nodes, &values);
-    Ok(if is_known { tree.with_cache_entry(Arc::<QuerierCachedTries>::clone(known)) } else { tree })
+    let tree = CallTreeOfDataSource::from_sorted_values(trie, &nodes, &values);
+    Ok(if is_known { tree.with_cache_entry(Arc::<CallTriesCachedByQuerier>::clone(known)) } else { tree })
 }
 
 /// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 
@@ -46,7 +46,7 @@ impl AppendRequest {
 /// Says how far one write-ahead log has been written into committed blocks, for one tenant. All of the tenant's rows up to and including
 /// the sequence number `through` are in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct LogWatermark {
+pub struct LastLogPositionInBlocks {
     /// The ID of the write-ahead log, in the form `<ingester>/<epoch>`.
     pub log: String,
     /// The sequence number of the last log segment whose rows are in blocks. A segment is a group of pushes that were written to the log
@@ -65,7 +65,7 @@ pub struct IngesterQuery {
     pub catalog_version: u64,
     /// For each write-ahead log, the last position whose rows are stored in blocks, according to version `catalog_version` of the catalog.
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
-    pub watermarks: Vec<LogWatermark>,
+    pub watermarks: Vec<LastLogPositionInBlocks>,
     /// What to compute from the rows.
     pub query: PartialQuery,
 }
@@ -85,11 +85,11 @@ pub trait IngesterQueryApi: Send + Sync {
     /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request is based on an outdated catalog, the
     /// tenant's list of blocks. For example, needed rows may have moved from memory into newer blocks that it lacks. The caller then retries with a
     /// newer catalog.
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
     /// Answers in place of the unresponsive ingester `missing`, by reading that ingester's write-ahead log from the bucket. Like `query`,
     /// it fails with `failed_precondition` if the request's list of blocks is outdated. It also fails that way if more of the log has been
     /// stored in blocks than the request states.
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
 }
 
 /// Moves an ingester's rows into blocks on request.
@@ -136,7 +136,7 @@ pub trait IngestersForPushes: Send + Sync {
 /// All ingesters that may hold rows that are not in blocks yet, including dead ingesters. The set is taken from version `epoch` of the
 /// cluster's member list.
 #[derive(Clone, Debug)]
-pub struct IngesterSet {
+pub struct IngesterMembershipSnapshot {
     /// Increases with every change of membership. It is 0 if the server runs without a ring.
     pub epoch: u64,
     /// The ingesters of the set. A complete query result requires a response from each of them. An ingester can be skipped only if it is
@@ -151,7 +151,7 @@ pub struct IngesterSet {
 #[async_trait]
 pub trait IngestersForQueries: Send + Sync {
     /// Returns the current set of ingesters.
-    fn all(&self) -> IngesterSet;
+    fn all(&self) -> IngesterMembershipSnapshot;
     /// Waits until this process's copy of the cluster's member list has reached the version `epoch`, which another process has reported.
     /// Fails with `unavailable` if that does not happen in time.
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError>;
@@ -189,12 +189,12 @@ pub trait IngestersForDeletes: Send + Sync {
 
 /// The only ingester of a server that runs without a ring.
 #[derive(Debug)]
-pub struct SingleIngester<T: ?Sized>(pub ClusterMemberHandle<T>);
+pub struct StandaloneIngester<T: ?Sized>(pub ClusterMemberHandle<T>);
 
 #[async_trait]
-impl IngestersForQueries for SingleIngester<dyn IngesterQueryApi> {
-    fn all(&self) -> IngesterSet {
-        IngesterSet { epoch: 0, members: vec![self.0.clone()], marking: BTreeSet::new() }
+impl IngestersForQueries for StandaloneIngester<dyn IngesterQueryApi> {
+    fn all(&self) -> IngesterMembershipSnapshot {
+        IngesterMembershipSnapshot { epoch: 0, members: vec![self.0.clone()], marking: BTreeSet::new() }
     }
 
     async fn catch_up(&self, _epoch: u64) -> Result<(), StatusError> {
@@ -202,7 +202,7 @@ impl IngestersForQueries for SingleIngester<dyn IngesterQueryApi> {
     }
 }
 
-impl IngestersForDeletes for SingleIngester<dyn IngesterAdminApi> {
+impl IngestersForDeletes for StandaloneIngester<dyn IngesterAdminApi> {
     fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>> {
         vec![self.0.clone()]
     }

@@ -4,19 +4,19 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::{DAY_MS, TenantId, TenantLife, TenantLives};
-use flamelake_wire::admin::Work;
+use flamelake_wire::admin::ServiceUsageCounters;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of services per tenant that are counted by name. Further services are counted as [`OTHER_SERVICES`].
-pub const SERVICES_MAX: usize = 10_000;
-/// The service name under which a tenant's services beyond [`SERVICES_MAX`] are counted.
-pub const OTHER_SERVICES: &str = "other";
+/// The maximum number of services per tenant that are counted by name. Further services are counted as [`OTHER_SERVICES_USAGE_NAME`].
+pub const USAGE_SERVICES_PER_TENANT_MAX: usize = 10_000;
+/// The service name under which a tenant's services beyond [`USAGE_SERVICES_PER_TENANT_MAX`] are counted.
+pub const OTHER_SERVICES_USAGE_NAME: &str = "other";
 /// Limits the memory that one day's usage counters take. An entry holds the counters of one pair of tenant and service. As the number of
 /// entries grows, less detail is recorded:
 ///
 /// - At 50,000 entries, only [`SERVICES_RESERVED`] services per tenant are still counted by name.
-/// - At 75,000 entries, all new services are counted as [`OTHER_SERVICES`].
+/// - At 75,000 entries, all new services are counted as [`OTHER_SERVICES_USAGE_NAME`].
 /// - At 100,000 entries, new tenants are not counted.
 const ENTRIES_MAX: usize = 50_000;
 /// The number of services per tenant that are still counted by name after the day has reached [`ENTRIES_MAX`] entries.
@@ -26,12 +26,12 @@ const NAME_BYTES_MAX: usize = 256;
 /// The usage counters of one day, by tenant and service. A tenant's key is its [`TenantLife`]: its name and its generation, such as
 /// `acme@1`. A tenant that was removed and created again is therefore counted separately.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, Work>>);
+pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, ServiceUsageCounters>>);
 
 impl DailyUsage {
     /// Adds the usage counters of `other` to these. If `tenant` is given, only the counters for that tenant name are added. They include
     /// those of tenants that were created again under the name, whose keys have the form `name@…`.
-    pub fn add(&mut self, other: &Self, tenant: Option<&str>) {
+    pub fn add_counters_from(&mut self, other: &Self, tenant: Option<&str>) {
         let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
         // In ASCII, `A` comes right after `@`. So this range has exactly the keys that begin with `name@`.
         let later = tenant.into_iter().flat_map(|tenant| other.0.range(format!("{tenant}@")..format!("{tenant}A")));
@@ -59,7 +59,13 @@ impl UsageMeter {
     }
 
     /// Applies `update_counters` to today's counters for a tenant's service, and drops the days before yesterday.
-    pub fn record_usage(&self, now_ms: i64, tenant: &TenantId, service: &str, update_counters: impl FnOnce(&mut Work)) {
+    pub fn record_usage(
+        &self,
+        now_ms: i64,
+        tenant: &TenantId,
+        service: &str,
+        update_counters: impl FnOnce(&mut ServiceUsageCounters),
+    ) {
         let life = self.lives.current(tenant).to_string();
         let mut days = self.days.lock();
         let today = now_ms.div_euclid(DAY_MS);
@@ -71,7 +77,8 @@ impl UsageMeter {
         }
         if *entries < 2 * ENTRIES_MAX || tenants.contains_key(&life) {
             let services = tenants.entry(life).or_default();
-            let name = if services.len() < count_named_services(*entries) { service } else { OTHER_SERVICES };
+            let name =
+                if services.len() < count_named_services(*entries) { service } else { OTHER_SERVICES_USAGE_NAME };
             *entries += usize::from(!services.contains_key(name));
             update_counters(services.entry(name.to_owned()).or_default());
         }
@@ -83,8 +90,11 @@ impl UsageMeter {
     }
 
     /// Adds these usage counters to `days`, for one tenant or, if `tenant` is `None`, for all.
-    pub fn add_usage_to(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
-        self.days.lock().iter().for_each(|(day, (own, _))| days.entry(*day).or_default().add(own, tenant));
+    pub fn add_counters_to_days(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
+        self.days
+            .lock()
+            .iter()
+            .for_each(|(day, (own, _))| days.entry(*day).or_default().add_counters_from(own, tenant));
     }
 
     /// The size of a tenant's blocks, as a compactor last reported it. Sizes are reported only for tenants with a storage limit.
@@ -103,7 +113,7 @@ impl UsageMeter {
 /// that today's counters already hold.
 fn count_named_services(entries: usize) -> usize {
     if entries < ENTRIES_MAX {
-        SERVICES_MAX
+        USAGE_SERVICES_PER_TENANT_MAX
     } else if entries < ENTRIES_MAX * 3 / 2 {
         SERVICES_RESERVED
     } else {
@@ -124,7 +134,7 @@ mod tests {
         }
         meter.record_usage(0, &TenantId::parse("quiet").unwrap(), "shop", |_| {});
         let mut days = BTreeMap::new();
-        meter.add_usage_to(&mut days, Some("quiet"));
+        meter.add_counters_to_days(&mut days, Some("quiet"));
         assert_eq!(days[&0].0["quiet"].keys().collect::<Vec<_>>(), ["shop"]);
     }
 }

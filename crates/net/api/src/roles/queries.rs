@@ -3,12 +3,12 @@
 //! apply.
 
 use async_trait::async_trait;
-use flamelake_model::coverage::PushCoverage;
+use flamelake_model::coverage::PushTimesAndSums;
 use flamelake_model::process::SampleLabelNames;
-use flamelake_model::query::{PartialQuery, PartialResult, Selection};
-use flamelake_model::recording_rule::RecordedAggregation;
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::recording_rule::RecordingRuleAggregation;
 use flamelake_model::selector::Selector;
-use flamelake_model::{AnswerWithExclusions, ProfileType, StatusError, TenantId};
+use flamelake_model::{AnswerWithMissingDataList, ProfileType, StatusError, TenantId};
 
 use crate::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
 
@@ -20,12 +20,12 @@ pub trait StacktraceMerger: Send + Sync {
         &self,
         tenants: &[TenantId],
         request: SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithExclusions<SelectMergeStacktracesResponse>, StatusError>;
+    ) -> Result<AnswerWithMissingDataList<SelectMergeStacktracesResponse>, StatusError>;
 }
 
 /// A query for the sum or the average of all profile values in one time window.
 #[derive(Clone, Debug)]
-pub struct WindowQuery {
+pub struct TimeWindowTotalsQuery {
     /// The tenant whose profiles are read.
     pub tenant: TenantId,
     /// The type of the profiles whose values are added up.
@@ -37,7 +37,7 @@ pub struct WindowQuery {
     /// Names of the labels to group by.
     pub group_by: Vec<String>,
     /// Whether the values are added up or averaged.
-    pub value: RecordedAggregation,
+    pub value: RecordingRuleAggregation,
     /// Start in Unix milliseconds, exclusive.
     pub start_ms: i64,
     /// End in Unix milliseconds, inclusive.
@@ -46,7 +46,7 @@ pub struct WindowQuery {
 
 /// The sum of one group, or its average rounded to a whole number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupTotal {
+pub struct LabelGroupTotal {
     /// Values of the `group_by` labels, in the same order; `None` if the series lack the label.
     pub group: Vec<Option<String>>,
     /// The sum or average, in the unit of the profile type.
@@ -55,7 +55,7 @@ pub struct GroupTotal {
 
 /// A query that checks whether a tenant has no profiles at all in a time range.
 #[derive(Clone, Debug)]
-pub struct EmptyRangeQuery {
+pub struct IsTimeRangeEmptyQuery {
     /// The tenant to check.
     pub tenant: TenantId,
     /// Start in Unix milliseconds, exclusive.
@@ -67,14 +67,17 @@ pub struct EmptyRangeQuery {
     pub is_confirmed: bool,
 }
 
-/// Answers [`WindowQuery`].
+/// Answers [`TimeWindowTotalsQuery`].
 #[async_trait]
-pub trait WindowTotalsReader: Send + Sync {
+pub trait TimeWindowTotalsReader: Send + Sync {
     /// Returns one entry for each group that has profiles in the window.
-    async fn window_totals(&self, query: WindowQuery) -> Result<AnswerWithExclusions<Vec<GroupTotal>>, StatusError>;
+    async fn window_totals(
+        &self,
+        query: TimeWindowTotalsQuery,
+    ) -> Result<AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError>;
 
     /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
-    async fn is_silent(&self, _query: EmptyRangeQuery) -> bool {
+    async fn is_silent(&self, _query: IsTimeRangeEmptyQuery) -> bool {
         false
     }
 }
@@ -91,7 +94,7 @@ pub enum QueryPriority {
 /// Runs queries with exact results, for the server components that analyse profiles themselves. The caller must keep time ranges within the
 /// retention period.
 #[async_trait]
-pub trait ProfileQueryRunner: WindowTotalsReader {
+pub trait ProfileQueryRunner: TimeWindowTotalsReader {
     /// Returns the merged result of a query. It fails if any data could not be read.
     async fn read(
         &self,
@@ -105,8 +108,8 @@ pub trait ProfileQueryRunner: WindowTotalsReader {
     async fn read_pushes(
         &self,
         tenant: &TenantId,
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(PushCoverage, SampleLabelNames), StatusError>;
+    ) -> Result<(PushTimesAndSums, SampleLabelNames), StatusError>;
 }

@@ -1,7 +1,7 @@
 //! The API of a store-gateway, and the trait through which the querier finds store-gateways.
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialAnswer, PartialQuery};
+use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId};
 
 use super::member::ClusterMemberHandle;
@@ -27,12 +27,12 @@ pub trait StoreGatewayApi: Send + Sync {
     /// Answers a query from the given blocks. Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing
     /// and `exclude_missing` is false, the query fails with `not_found` and names the block. The caller then chooses the blocks again and
     /// retries.
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError>;
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError>;
 }
 
 /// The store-gateways of a cluster, according to the ring at this moment.
 #[async_trait]
-pub trait StoreGateways: Send + Sync {
+pub trait StoreGatewayLocator: Send + Sync {
     /// Returns the store-gateways that can serve a block, starting with the one to which the block is assigned. Empty if the cluster has no
     /// store-gateway.
     fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>>;

@@ -3,34 +3,36 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
-use flamelake_api::roles::{IngesterQuery, LogWatermark};
-use flamelake_api::{AnswerAssembler, answer_chunks};
+use flamelake_api::roles::{IngesterQuery, LastLogPositionInBlocks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{
-    GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushCoverageQuery, PushSummary,
+    ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
+    SampleSumsForGroupByValues,
 };
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
-    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
-    PartialFunctionSeries, TotalPoint,
+    AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector,
+    FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
 };
-use flamelake_model::function_sums::FunctionSums;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{
-    ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialAnswer, PartialPoint, PartialQuery, PartialResult,
-    PartialTimeSeries, QueryStats, SampleFilter, Selection, TimeSeriesQuery, TimeSpan,
+    ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialPoint, PartialQuery, PartialResult, PartialResultWithStats,
+    PartialTimeSeries, ProfileSelectionCriteria, QueryStats, SampleFilter, TimeSeriesQuery, TimeSpan,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::{
-    CompleteTreeConditions, LocalTopK, LocalTopKNode, QuerierCachedTries, SourceTree, TopKRequest, TreeSet, TrieId,
+    CallTreeOfDataSource, CallTreeSet, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees,
+    HeaviestNodesOfOneServer, HeaviestNodesRequest, LocalTopKNode, TrieId,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
 use prost::Message as _;
 
-fn selection() -> Selection {
-    Selection {
+fn selection() -> ProfileSelectionCriteria {
+    ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
         selector: Selector::parse(r#"{a="b", c!="d", e=~"f.*", g!~"h|i"}"#).unwrap(),
         range: TimeRange::new(TimestampMs(-5), TimestampMs(7)).unwrap(),
@@ -64,12 +66,13 @@ fn sample_labels() -> SampleLabelNames {
     labels
 }
 
-fn coverage() -> PushCoverage {
-    let summary = PushSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
-    let groups = vec![GroupSumsByPushSummary { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
+fn coverage() -> PushTimesAndSums {
+    let summary =
+        ConsecutivePushesSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
+    let groups = vec![SampleSumsForGroupByValues { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
     let processes =
-        vec![ProcessPushCoverage { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
-    PushCoverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
+        vec![ProcessPushTimesAndSums { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
+    PushTimesAndSums { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
 fn functions(functions: FunctionSelector) -> PartialQuery {
@@ -82,16 +85,16 @@ fn functions(functions: FunctionSelector) -> PartialQuery {
     })
 }
 
-fn local_top_k() -> LocalTopK {
+fn local_top_k() -> HeaviestNodesOfOneServer {
     let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    LocalTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    HeaviestNodesOfOneServer::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> CompleteTreeConditions {
-    CompleteTreeConditions {
+fn whole_trees() -> ConditionsForSendingCompleteTrees {
+    ConditionsForSendingCompleteTrees {
         bytes_max: 1 << 20,
-        known: QuerierCachedTries::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into(),
+        known: CallTriesCachedByQuerier::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into(),
     }
 }
 
@@ -103,15 +106,19 @@ fn function_sums() -> PartialQuery {
 
 fn queries() -> Vec<PartialQuery> {
     vec![
-        PartialQuery::LabelNames(Selection { profile_type: None, ..selection() }),
+        PartialQuery::LabelNames(ProfileSelectionCriteria { profile_type: None, ..selection() }),
         PartialQuery::LabelValues { selection: selection(), name: "pod".to_owned() },
         PartialQuery::Series { selection: selection(), label_names: vec!["a".to_owned()] },
         PartialQuery::Tree { selection: selection(), filter: filter() },
-        PartialQuery::TreeSet { selection: selection(), filter: filter(), demand: TopKRequest::for_first_round(5) },
         PartialQuery::TreeSet {
             selection: selection(),
             filter: filter(),
-            demand: TopKRequest {
+            demand: HeaviestNodesRequest::for_first_round(5),
+        },
+        PartialQuery::TreeSet {
+            selection: selection(),
+            filter: filter(),
+            demand: HeaviestNodesRequest {
                 heaviest: 3,
                 floor: 9,
                 listed: Some(local_top_k().into()),
@@ -121,7 +128,7 @@ fn queries() -> Vec<PartialQuery> {
         PartialQuery::TreeSet {
             selection: selection(),
             filter: filter(),
-            demand: TopKRequest { whole: Some(whole_trees()), ..TopKRequest::default() },
+            demand: HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() },
         },
         function_sums(),
         PartialQuery::Pprof {
@@ -143,7 +150,7 @@ fn queries() -> Vec<PartialQuery> {
         functions(FunctionSelector::Names(BTreeSet::from(["a.b".to_owned(), "main".to_owned()]))),
         functions(FunctionSelector::Regex(FunctionRegex::new("a|b.*").unwrap())),
         PartialQuery::Functions(FunctionSearchQuery {
-            selection: Selection { profile_type: None, ..selection() },
+            selection: ProfileSelectionCriteria { profile_type: None, ..selection() },
             functions: FunctionRegex::containing("a.b").unwrap(),
             limit: 7,
         }),
@@ -154,7 +161,7 @@ fn queries() -> Vec<PartialQuery> {
             kind: HeatmapDotKind::Span,
             labels: true,
         }),
-        PartialQuery::Coverage(PushCoverageQuery {
+        PartialQuery::Coverage(PushTimesAndSumsQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: vec![ProfileId([7; 16])],
@@ -162,7 +169,7 @@ fn queries() -> Vec<PartialQuery> {
             cell_ms: 15_000,
             sample_labels: sample_labels(),
         }),
-        PartialQuery::TimeSpan(Selection { profile_type: None, ..selection() }),
+        PartialQuery::TimeSpan(ProfileSelectionCriteria { profile_type: None, ..selection() }),
     ]
 }
 
@@ -172,7 +179,7 @@ fn queries_survive() {
         let request = IngesterQuery {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
-            watermarks: vec![LogWatermark { log: "one/X".to_owned(), through: 3 }],
+            watermarks: vec![LastLogPositionInBlocks { log: "one/X".to_owned(), through: 3 }],
             query,
         };
         let bytes = ingester::v1::QueryRequest::from(&request).encode_to_vec();
@@ -208,7 +215,9 @@ fn results() -> Vec<PartialResult> {
         PartialResult::LocalTopK(local_top_k()),
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
-        PartialResult::FunctionSums(FunctionSums::new([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap()),
+        PartialResult::FunctionSums(
+            SelfAndTotalByFunction::new([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap(),
+        ),
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
         PartialResult::Coverage(coverage()),
@@ -231,14 +240,14 @@ fn function_index() -> FunctionSearchResult {
     index
 }
 
-fn function_series() -> FunctionSeries {
+fn function_series() -> FunctionSeriesResult {
     let point = |(at, self_value, total)| FunctionPoint { timestamp: TimestampMs(at), self_value, total };
     let group = vec![None, Some("p".to_owned())];
     let points = [(i64::MIN, 1, i64::MIN), (-1, 0, 3), (i64::MAX, 2, 2)].map(point).to_vec();
-    let total = |point: &FunctionPoint| TotalPoint { timestamp: point.timestamp, value: point.total };
-    FunctionSeries {
-        totals: vec![FunctionTotals { group: group.clone(), points: points.iter().map(total).collect() }],
-        functions: vec![PartialFunctionSeries { group, function: "main".to_owned(), points }],
+    let total = |point: &FunctionPoint| AllFunctionsTotalPoint { timestamp: point.timestamp, value: point.total };
+    FunctionSeriesResult {
+        totals: vec![AllFunctionsTotalSeries { group: group.clone(), points: points.iter().map(total).collect() }],
+        functions: vec![TimeSeriesOfFunction { group, function: "main".to_owned(), points }],
     }
 }
 
@@ -256,11 +265,11 @@ fn columns_of_functions_must_fit_each_other() {
     for change in changes {
         let mut series = good.clone();
         change(&mut series);
-        assert_eq!(FunctionSeries::try_from(series).unwrap_err().code, ErrorCode::Internal);
+        assert_eq!(FunctionSeriesResult::try_from(series).unwrap_err().code, ErrorCode::Internal);
     }
 }
 
-fn dots(profiles: bool) -> HeatmapDots {
+fn dots(profiles: bool) -> HeatmapDotsForGroupByValues {
     let dot = |number: u8| HeatmapDot {
         key: HeatmapDotKey {
             time: TimestampNs(number.into()),
@@ -271,7 +280,7 @@ fn dots(profiles: bool) -> HeatmapDots {
         value: -i64::from(number),
         labels: if profiles { Labels::from_pairs([("pod", (number % 2).to_string())]) } else { Labels::default() },
     };
-    HeatmapDots { group: vec![None, Some("p".to_owned())], dots: (1..5).map(dot).collect() }
+    HeatmapDotsForGroupByValues { group: vec![None, Some("p".to_owned())], dots: (1..5).map(dot).collect() }
 }
 
 #[test]
@@ -288,19 +297,19 @@ fn columns_of_dots_must_fit_each_other() {
     for change in changes {
         let mut columns = good.clone();
         change(&mut columns);
-        assert_eq!(HeatmapDots::try_from(columns).unwrap_err().code, ErrorCode::Internal);
+        assert_eq!(HeatmapDotsForGroupByValues::try_from(columns).unwrap_err().code, ErrorCode::Internal);
     }
 }
 
-fn answer(result: PartialResult) -> PartialAnswer {
-    PartialAnswer {
+fn answer(result: PartialResult) -> PartialResultWithStats {
+    PartialResultWithStats {
         result,
         stats: QueryStats { samples: 1, profiles: 2, excluded: vec!["X: cut".to_owned()], ring_epoch: 7 },
     }
 }
 
 /// Formats an answer for comparison. Trees are compared by their encoded nodes.
-fn text(answer: &PartialAnswer) -> String {
+fn text(answer: &PartialResultWithStats) -> String {
     match &answer.result {
         PartialResult::Tree(tree) => format!("{:?} {:?}", tree.encode(), answer.stats),
         _ => format!("{answer:?}"),
@@ -311,10 +320,10 @@ fn text(answer: &PartialAnswer) -> String {
 fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
-        let mut assembler = AnswerAssembler::new(&function_sums(), 16 << 20);
-        for chunk in answer_chunks(sent.clone()) {
+        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(), 16 << 20);
+        for chunk in encode_answer_as_chunks(sent.clone()) {
             assert!(chunk.encoded_len() < 2 << 20);
-            assembler.push(chunk).unwrap();
+            assembler.add_chunk(chunk).unwrap();
         }
         assert_eq!(text(&assembler.finish().unwrap()), text(&sent));
     }
@@ -324,28 +333,28 @@ fn answers_survive_in_pieces() {
 fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
-    let source = SourceTree::from(&tree);
-    let asking = |known: QuerierCachedTries| {
-        let demand = TopKRequest {
-            whole: Some(CompleteTreeConditions { known: known.into(), ..whole_trees() }),
-            ..TopKRequest::for_first_round(50)
+    let source = CallTreeOfDataSource::from(&tree);
+    let asking = |known: CallTriesCachedByQuerier| {
+        let demand = HeaviestNodesRequest {
+            whole: Some(ConditionsForSendingCompleteTrees { known: known.into(), ..whole_trees() }),
+            ..HeaviestNodesRequest::for_first_round(50)
         };
         PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
     };
     let send = |asked: &PartialQuery, assembled_for: &PartialQuery| {
         let received = PartialQuery::try_from(query::v1::PartialQuery::from(asked)).unwrap();
         let PartialQuery::TreeSet { demand, .. } = received else { panic!("{received:?}") };
-        let mut trees = TreeSet::new(demand);
-        let mut assembler = AnswerAssembler::new(assembled_for, 1 << 20);
+        let mut trees = CallTreeSet::new(demand);
+        let mut assembler = QueryAnswerChunkAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
-        let chunk = answer_chunks(answer(PartialResult::TreeSet(Box::new(trees)))).next().unwrap();
+        let chunk = encode_answer_as_chunks(answer(PartialResult::TreeSet(Box::new(trees)))).next().unwrap();
         let bytes = chunk.data.len();
-        assembler.push(chunk).unwrap();
+        assembler.add_chunk(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| answer.result.into_tree_set().unwrap()))
     };
-    let first = asking(QuerierCachedTries::default());
+    let first = asking(CallTriesCachedByQuerier::default());
     let (whole_bytes, trees) = send(&first, &first);
-    let second = asking(QuerierCachedTries::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
+    let second = asking(CallTriesCachedByQuerier::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
     assert_eq!([trees, again].map(|trees| trees.unwrap().into_tree()), [tree.clone(), tree]);
@@ -364,29 +373,29 @@ fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
             other => panic!("{other:?}"),
         }
         let read = PartialQuery::try_from(sent).unwrap();
-        assert_eq!(read.row_time_range(), asked.row_time_range());
+        assert_eq!(read.time_range_of_profiles_to_read(), asked.time_range_of_profiles_to_read());
         read
     };
     let PartialQuery::FunctionSeries(series) = as_before(function_sums()) else { panic!("not function series") };
     assert_eq!(series.last_point_time(), series.selection.range.start(), "there is one bucket");
-    let demand = TopKRequest { whole: Some(whole_trees()), ..TopKRequest::default() };
+    let demand = HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() };
     let all = as_before(PartialQuery::TreeSet { selection: selection(), filter: filter(), demand });
     assert!(matches!(all, PartialQuery::Tree { .. }), "{all:?}");
 }
 
 #[test]
 fn an_answer_counts_only_whole() {
-    let chunks: Vec<_> = answer_chunks(answer(results().remove(3))).collect();
+    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3))).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
-        let mut assembler = AnswerAssembler::new(&function_sums(), 16 << 20);
+        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(), 16 << 20);
         let mut kept = chunks.clone();
         kept.remove(missing);
-        kept.into_iter().for_each(|chunk| assembler.push(chunk).unwrap());
+        kept.into_iter().for_each(|chunk| assembler.add_chunk(chunk).unwrap());
         assert_eq!(assembler.finish().unwrap_err().code, ErrorCode::Unavailable);
     }
-    let mut small = AnswerAssembler::new(&function_sums(), 2 << 20);
-    let error = chunks.into_iter().find_map(|chunk| small.push(chunk).err()).unwrap();
+    let mut small = QueryAnswerChunkAssembler::new(&function_sums(), 2 << 20);
+    let error = chunks.into_iter().find_map(|chunk| small.add_chunk(chunk).err()).unwrap();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
 }
 

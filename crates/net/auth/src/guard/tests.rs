@@ -33,7 +33,7 @@ fn guard(lines: &[&str]) -> (AccessGuard, Vec<String>) {
     (AccessGuard::new(tokens_file, access, &Registry::new()), tokens)
 }
 
-fn ask(guard: &AccessGuard, tenancy: Tenancy, path: &str, token: Option<&str>, tenant: Option<&str>) -> String {
+fn ask(guard: &AccessGuard, tenancy: TenancyMode, path: &str, token: Option<&str>, tenant: Option<&str>) -> String {
     let mut headers = HeaderMap::new();
     if let Some(token) = token {
         headers.insert(header::AUTHORIZATION, format!("Bearer {token}").parse().unwrap());
@@ -53,7 +53,7 @@ fn a_right_opens_its_paths_and_no_other() {
     let (guard, tokens) = guard(&["a push", "a query", "* admin", "a push,query", "a admin"]);
     let row = |token: Option<&str>| {
         ["/open", "/any", "/push", "/query", "/admin"]
-            .map(|path| ask(&guard, Tenancy::Multi, path, token, None))
+            .map(|path| ask(&guard, TenancyMode::Multi, path, token, None))
             .join(" ")
     };
     let no = "permission_denied";
@@ -71,14 +71,14 @@ fn a_right_opens_its_paths_and_no_other() {
 #[test]
 fn a_token_names_its_tenant_and_no_other() {
     let (guard, tokens) = guard(&["a query", "a,b query", "* query"]);
-    let ask = |token: usize, tenant| ask(&guard, Tenancy::Multi, "/query", Some(&tokens[token]), tenant);
+    let ask = |token: usize, tenant| ask(&guard, TenancyMode::Multi, "/query", Some(&tokens[token]), tenant);
     let no = "permission_denied";
     assert_eq!([None, Some("a"), Some(""), Some("b"), Some("a|b")].map(|t| ask(0, t)), ["a", "a", "a", no, no]);
     assert_eq!([None, Some("a"), Some("b|a:x=y"), Some("a|c")].map(|t| ask(1, t)), ["-", "a", "a|b", no]);
     assert_eq!([None, Some("c"), Some("*")].map(|t| ask(2, t)), ["-", "c", "*"]);
     assert_eq!(
         ask(0, Some("a/b")),
-        Tenancy::Multi
+        TenancyMode::Multi
             .tenants(&[(TENANT_HEADER, "a/b".parse().unwrap())].into_iter().collect())
             .unwrap_err()
             .code
@@ -89,7 +89,7 @@ fn a_token_names_its_tenant_and_no_other() {
 #[test]
 fn without_tenants_the_token_must_allow_the_only_one() {
     let (guard, tokens) = guard(&["a push,query,admin", "anonymous push", "* push"]);
-    let ask = |token: usize, path| ask(&guard, Tenancy::Single, path, Some(&tokens[token]), Some("b"));
+    let ask = |token: usize, path| ask(&guard, TenancyMode::Single, path, Some(&tokens[token]), Some("b"));
     assert_eq!(
         [ask(0, "/push"), ask(0, "/admin"), ask(1, "/push"), ask(2, "/push")],
         ["permission_denied", "-", "-", "-"]
@@ -106,7 +106,7 @@ fn deletes_and_settings_are_rights_within_tenants() {
             .map(|token| ["/delete", "/settings"].map(|path| ask(&guard, tenancy, path, Some(token), tenant)))
             .collect::<Vec<_>>()
     };
-    assert_eq!(row(Tenancy::Multi, None), [["a", no], [no, no], [no, "a"], [no, no]]);
-    assert_eq!(row(Tenancy::Multi, Some("b")), [[no, no]; 4]);
-    assert_eq!(row(Tenancy::Single, None), [[no, no]; 4], "the only tenant is another");
+    assert_eq!(row(TenancyMode::Multi, None), [["a", no], [no, no], [no, "a"], [no, no]]);
+    assert_eq!(row(TenancyMode::Multi, Some("b")), [[no, no]; 4]);
+    assert_eq!(row(TenancyMode::Single, None), [[no, no]; 4], "the only tenant is another");
 }

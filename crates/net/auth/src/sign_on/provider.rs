@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use flamelake_outgoing::{HttpOptions, read_at_most};
+use flamelake_outgoing::{HttpOptions, read_body_within_limit};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use reqwest::header;
@@ -71,7 +71,7 @@ impl Provider {
     pub(super) fn new(config: SignOnConfig, clock: SharedClock) -> anyhow::Result<Self> {
         let certificates = config.read_ca_certificates()?;
         let needs_tls = config.issuer_url.starts_with("https:");
-        let http = HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build().context(
+        let http = HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build_client().context(
             "cannot set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
         )?;
         Ok(Self { http, config, clock, cache: Mutex::default() })
@@ -214,7 +214,8 @@ impl Provider {
     async fn fetch_json<T: DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> anyhow::Result<T> {
         let request = request.header(header::ACCEPT, "application/json");
         let mut answer = request.send().await.map_err(explain_unreachable)?;
-        let body = read_at_most(&mut answer, RESPONSE_BYTES_MAX).await.map_err(reqwest::Error::without_url)?;
+        let body =
+            read_body_within_limit(&mut answer, RESPONSE_BYTES_MAX).await.map_err(reqwest::Error::without_url)?;
         let body = body.with_context(|| format!("the response of the OpenID Connect provider is larger than {RESPONSE_BYTES_MAX} bytes, which is the limit"))?;
         let status = answer.status();
         if !status.is_success() {

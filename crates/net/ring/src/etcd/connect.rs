@@ -6,7 +6,7 @@ use etcd_client::{Certificate, Client, ConnectOptions, Error, Identity, TlsOptio
 use flamelake_config::Secret;
 
 use crate::config::EtcdConfig;
-use crate::error::StoreError;
+use crate::error::MemberStoreError;
 
 /// The keep-alive interval. Etcd closes connections that ping more often than every 5 s.
 const PING_EVERY: Duration = Duration::from_secs(10);
@@ -21,8 +21,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn new(config: &EtcdConfig) -> Result<Self, StoreError> {
-        let invalid = |message: &str| Err(StoreError::Config(message.to_owned()));
+    pub(super) fn new(config: &EtcdConfig) -> Result<Self, MemberStoreError> {
+        let invalid = |message: &str| Err(MemberStoreError::Config(message.to_owned()));
         if config.endpoints.is_empty() {
             return invalid("ring.etcd.endpoints is empty");
         }
@@ -90,7 +90,7 @@ fn uses_tls(config: &EtcdConfig) -> bool {
         || config.endpoints.iter().any(|endpoint| endpoint.starts_with("https://"))
 }
 
-fn tls(config: &EtcdConfig) -> Result<TlsOptions, StoreError> {
+fn tls(config: &EtcdConfig) -> Result<TlsOptions, MemberStoreError> {
     let mut tls = TlsOptions::new();
     tls = match config.tls_ca_path.as_str() {
         "" => tls.with_native_roots(),
@@ -106,8 +106,8 @@ fn tls(config: &EtcdConfig) -> Result<TlsOptions, StoreError> {
     Ok(tls)
 }
 
-fn read_file(key: &str, path: &str) -> Result<Vec<u8>, StoreError> {
-    std::fs::read(path).map_err(|error| StoreError::Config(format!("{key}: cannot read {path}: {error}")))
+fn read_file(key: &str, path: &str) -> Result<Vec<u8>, MemberStoreError> {
+    std::fs::read(path).map_err(|error| MemberStoreError::Config(format!("{key}: cannot read {path}: {error}")))
 }
 
 impl std::fmt::Debug for Settings {

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::connect::Settings;
 use super::{has_message, store_error};
-use crate::error::StoreError;
+use crate::error::MemberStoreError;
 
 /// Maximum number of attempts per call if there are several endpoints. During a leader election, all of them fail for a while.
 const ATTEMPTS_MAX: u32 = 16;
@@ -53,18 +53,19 @@ impl Endpoints {
         &self,
         action: &'static str,
         call: impl Fn(Client) -> Reply,
-    ) -> Result<T, StoreError> {
+    ) -> Result<T, MemberStoreError> {
         let work = async {
             let mut attempts = if self.settings.endpoint_count() == 1 { 1 } else { ATTEMPTS_MAX };
             for attempt in 1.. {
                 let (at, outcome, needs_login) = self.attempt(action, &call).await;
                 // Retry once even with a single endpoint, because reconnecting logs in again.
                 attempts = attempts.max(if needs_login { 2 } else { 1 });
-                let refused = matches!(outcome, Err(StoreError::Unavailable { .. } | StoreError::Denied { .. }));
+                let refused =
+                    matches!(outcome, Err(MemberStoreError::Unavailable { .. } | MemberStoreError::Denied { .. }));
                 if refused {
                     self.fail_over(at);
                 }
-                if attempt >= attempts || !matches!(outcome, Err(StoreError::Unavailable { .. })) {
+                if attempt >= attempts || !matches!(outcome, Err(MemberStoreError::Unavailable { .. })) {
                     return outcome;
                 }
                 self.clock.sleep(RETRY_PAUSE * attempt).await;
@@ -80,7 +81,7 @@ impl Endpoints {
         &self,
         action: &'static str,
         call: &impl Fn(Client) -> Reply,
-    ) -> (usize, Result<T, StoreError>, bool) {
+    ) -> (usize, Result<T, MemberStoreError>, bool) {
         let at = self.state.lock().current;
         let mut needs_login = false;
         // Boxed because the future for connecting is large.
@@ -89,8 +90,8 @@ impl Endpoints {
             outcome.map_err(|error| {
                 needs_login = self.settings.has_user() && LOGIN_ERRORS.iter().any(|text| has_message(&error, text));
                 match store_error(action, &error) {
-                    StoreError::Denied { action, message } if needs_login => {
-                        StoreError::Unavailable { action, message }
+                    MemberStoreError::Denied { action, message } if needs_login => {
+                        MemberStoreError::Unavailable { action, message }
                     }
                     error => error,
                 }
@@ -105,8 +106,8 @@ impl Endpoints {
         &self,
         action: &'static str,
         time: Duration,
-        work: impl Future<Output = Result<T, StoreError>>,
-    ) -> Result<T, StoreError> {
+        work: impl Future<Output = Result<T, MemberStoreError>>,
+    ) -> Result<T, MemberStoreError> {
         tokio::select! {
             biased;
             outcome = work => outcome,
@@ -133,8 +134,8 @@ impl Endpoints {
     }
 }
 
-fn timed_out(action: &'static str, time: Duration) -> StoreError {
-    StoreError::Unavailable { action, message: format!("etcd did not respond within {time:?}") }
+fn timed_out(action: &'static str, time: Duration) -> MemberStoreError {
+    MemberStoreError::Unavailable { action, message: format!("etcd did not respond within {time:?}") }
 }
 
 impl std::fmt::Debug for Endpoints {

@@ -6,8 +6,8 @@ use serde::Serialize;
 use tracing::warn;
 use ulid::Ulid;
 
-use crate::member::{Member, MemberId};
-use crate::store::{KeyChange, Revision, VersionedValue};
+use crate::member::{ClusterMemberRecord, MemberId};
+use crate::store::{MemberStoreKeyChange, MemberStoreRevision, ValueWithRevision};
 
 /// Builds and parses the keys below a prefix.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Keys {
     }
 
     /// Decodes a key with its value and revision; `None` means that the key was deleted. Unknown or invalid keys are logged and skipped.
-    pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Option<KeyChange> {
+    pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], MemberStoreRevision)>) -> Option<MemberStoreKeyChange> {
         let change = self.parse(key, value);
         if let Err(error) = &change {
             warn!(key = %String::from_utf8_lossy(key), %error, "ignoring an invalid etcd key in the cluster's member list");
@@ -55,33 +55,33 @@ impl Keys {
         change.ok()
     }
 
-    fn parse(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Result<KeyChange, String> {
+    fn parse(&self, key: &[u8], value: Option<(&[u8], MemberStoreRevision)>) -> Result<MemberStoreKeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
         let name =
             key.strip_prefix(&self.root).ok_or("the etcd key does not start with the value of ring.etcd.prefix")?;
         match name.split_once('/') {
-            None if name == "epoch" => Ok(KeyChange::Epoch(stored(value, number)?)),
-            None if name == "origin" => Ok(KeyChange::Origin(stored(value, ulid)?)),
+            None if name == "epoch" => Ok(MemberStoreKeyChange::Epoch(stored(value, number)?)),
+            None if name == "origin" => Ok(MemberStoreKeyChange::Origin(stored(value, ulid)?)),
             Some(("members", id)) => {
                 let id = MemberId::parse(id)?;
-                let member = stored(value, |bytes| Member::from_json(&id, bytes).map(Arc::new))?;
-                Ok(KeyChange::Member(id, member))
+                let member = stored(value, |bytes| ClusterMemberRecord::from_json(&id, bytes).map(Arc::new))?;
+                Ok(MemberStoreKeyChange::Member(id, member))
             }
             Some(("alive", id)) => {
                 let alive = stored(value, |bytes| serde_json::from_slice(bytes).map_err(|error| error.to_string()))?;
-                Ok(KeyChange::Alive(MemberId::parse(id)?, alive))
+                Ok(MemberStoreKeyChange::Alive(MemberId::parse(id)?, alive))
             }
-            Some(("forget", id)) => Ok(KeyChange::Forget(MemberId::parse(id)?, value.is_some())),
+            Some(("forget", id)) => Ok(MemberStoreKeyChange::Forget(MemberId::parse(id)?, value.is_some())),
             _ => Err("this release of Flamelake does not recognise the name of the etcd key".to_owned()),
         }
     }
 }
 
 fn stored<T>(
-    value: Option<(&[u8], Revision)>,
+    value: Option<(&[u8], MemberStoreRevision)>,
     read: impl FnOnce(&[u8]) -> Result<T, String>,
-) -> Result<Option<VersionedValue<T>>, String> {
-    value.map(|(bytes, revision)| Ok(VersionedValue { value: read(bytes)?, revision })).transpose()
+) -> Result<Option<ValueWithRevision<T>>, String> {
+    value.map(|(bytes, revision)| Ok(ValueWithRevision { value: read(bytes)?, revision })).transpose()
 }
 
 fn number(bytes: &[u8]) -> Result<u64, String> {
@@ -102,25 +102,31 @@ pub(super) fn json(value: &impl Serialize) -> Vec<u8> {
 mod tests {
     use super::*;
     use crate::fixtures::member;
-    use crate::member::{LivenessRecord, Role};
+    use crate::member::{ClusterRole, LivenessRecord};
 
     #[test]
     fn keys_and_values_read_back() {
         let keys = Keys::new("flame");
-        let one = member("a.b-0", &[Role::Ingester]);
+        let one = member("a.b-0", &[ClusterRole::Ingester]);
         let alive = LivenessRecord { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
         let read = |key: String, value: &[u8]| keys.read(key.as_bytes(), Some((value, 9)));
         assert_eq!(keys.member(&one.id), "flame/v1/members/a.b-0");
-        let stored = Some(VersionedValue { value: Arc::new(one.clone()), revision: 9 });
-        assert_eq!(read(keys.member(&one.id), &one.to_json()), Some(KeyChange::Member(one.id.clone(), stored)));
-        let stored = Some(VersionedValue { value: alive, revision: 9 });
-        assert_eq!(read(keys.alive(&one.id), &json(&alive)), Some(KeyChange::Alive(one.id.clone(), stored)));
-        assert_eq!(read(keys.epoch(), b"17"), Some(KeyChange::Epoch(Some(VersionedValue { value: 17, revision: 9 }))));
+        let stored = Some(ValueWithRevision { value: Arc::new(one.clone()), revision: 9 });
+        assert_eq!(
+            read(keys.member(&one.id), &one.to_json()),
+            Some(MemberStoreKeyChange::Member(one.id.clone(), stored))
+        );
+        let stored = Some(ValueWithRevision { value: alive, revision: 9 });
+        assert_eq!(read(keys.alive(&one.id), &json(&alive)), Some(MemberStoreKeyChange::Alive(one.id.clone(), stored)));
+        assert_eq!(
+            read(keys.epoch(), b"17"),
+            Some(MemberStoreKeyChange::Epoch(Some(ValueWithRevision { value: 17, revision: 9 })))
+        );
         let origin = Ulid::from_parts(3, 4);
-        let stored = Some(VersionedValue { value: origin, revision: 9 });
-        assert_eq!(read(keys.origin(), origin.to_string().as_bytes()), Some(KeyChange::Origin(stored)));
-        assert_eq!(read(keys.forget(&one.id), b"{}"), Some(KeyChange::Forget(one.id.clone(), true)));
-        assert_eq!(keys.read(keys.member(&one.id).as_bytes(), None), Some(KeyChange::Member(one.id, None)));
+        let stored = Some(ValueWithRevision { value: origin, revision: 9 });
+        assert_eq!(read(keys.origin(), origin.to_string().as_bytes()), Some(MemberStoreKeyChange::Origin(stored)));
+        assert_eq!(read(keys.forget(&one.id), b"{}"), Some(MemberStoreKeyChange::Forget(one.id.clone(), true)));
+        assert_eq!(keys.read(keys.member(&one.id).as_bytes(), None), Some(MemberStoreKeyChange::Member(one.id, None)));
     }
 
     #[test]

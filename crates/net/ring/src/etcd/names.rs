@@ -8,32 +8,32 @@ use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 
-use super::{EtcdStore, RESPONSE_BYTES_MAX};
+use super::{EtcdMemberStore, RESPONSE_BYTES_MAX};
 use crate::config::RingConfig;
-use crate::error::StoreError;
+use crate::error::MemberStoreError;
 
 /// Maximum number of names in one listing. Names are normally released soon, and remain only after a crash.
 const LISTED_MAX: i64 = 10_000;
 
 /// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
-pub struct EtcdNameRegistry {
-    store: EtcdStore,
+pub struct EtcdNameClaimRegistry {
+    store: EtcdMemberStore,
     root: String,
 }
 
-impl EtcdNameRegistry {
+impl EtcdNameClaimRegistry {
     /// Uses the same etcd as the ring, and does not connect yet. An error names the invalid configuration key.
-    pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, StoreError> {
+    pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {
         let prefix = &config.etcd.prefix;
         let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };
-        Ok(Self { store: EtcdStore::new(config, clock)?, root: format!("{prefix}{slash}names/v1/") })
+        Ok(Self { store: EtcdMemberStore::new(config, clock)?, root: format!("{prefix}{slash}names/v1/") })
     }
 
     /// Claims `name` for `claimant`, unless the name is already claimed. Returns the holder whose claim won. After an error, the claim may or
     /// may not have been stored.
     #[boxed]
-    pub async fn claim_name(&self, name: &str, claimant: &str) -> Result<String, StoreError> {
+    pub async fn claim_name_and_return_winner(&self, name: &str, claimant: &str) -> Result<String, MemberStoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
             .when([Compare::create_revision(key.clone(), CompareOp::Equal, 0)])
@@ -47,7 +47,7 @@ impl EtcdNameRegistry {
         if answer.succeeded() {
             return Ok(claimant.to_owned());
         }
-        let broken = || StoreError::Unavailable {
+        let broken = || MemberStoreError::Unavailable {
             action: "bind a name",
             message: "etcd reported that the name is taken, but did not return its holder".to_owned(),
         };
@@ -59,7 +59,7 @@ impl EtcdNameRegistry {
 
     /// Frees `name` for new claims, but only if `claimant` is the one that has claimed it.
     #[boxed]
-    pub async fn release(&self, name: &str, claimant: &str) -> Result<(), StoreError> {
+    pub async fn release_name(&self, name: &str, claimant: &str) -> Result<(), MemberStoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
             .when([Compare::value(key.clone(), CompareOp::Equal, claimant)])
@@ -73,7 +73,7 @@ impl EtcdNameRegistry {
 
     /// Returns up to 10,000 claimed names, each with the holder that claimed it.
     #[boxed]
-    pub async fn list(&self) -> Result<Vec<(String, String)>, StoreError> {
+    pub async fn list_names_and_claimants(&self) -> Result<Vec<(String, String)>, MemberStoreError> {
         let answer = self.store.call("list names", |client| {
             let root = self.root.clone();
             async move {

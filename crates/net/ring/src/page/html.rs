@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{MemberReport, RingReport};
+use super::{ClusterMemberReport, RingReport};
 
 const STYLE: &str = "body{font:14px system-ui,sans-serif;margin:2rem;color:#222}table{border-collapse:collapse}\
 th,td{padding:.3rem .7rem;text-align:left;border-bottom:1px solid #ddd}td.n{text-align:right}\
@@ -25,7 +25,7 @@ pub(super) fn page(report: &RingReport) -> String {
     text
 }
 
-fn row(text: &mut String, member: &MemberReport, now_ms: i64) {
+fn row(text: &mut String, member: &ClusterMemberReport, now_ms: i64) {
     let shares: Vec<String> =
         member.shares.iter().map(|(role, share)| format!("{role} {:.1} %", share * 100.0)).collect();
     let alive = match (member.healthy, member.unhealthy_seconds) {

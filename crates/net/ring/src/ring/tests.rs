@@ -8,22 +8,22 @@ use flamelake_testkit::FakeClock;
 use ulid::Ulid;
 
 use super::*;
-use crate::error::StoreError;
-use crate::member::Role;
-use crate::memory::MemoryStore;
-use crate::store::{RevisionPrecondition, VersionedValue};
+use crate::error::MemberStoreError;
+use crate::member::ClusterRole;
+use crate::memory::InMemoryMemberStore;
+use crate::store::{RevisionPrecondition, ValueWithRevision};
 
 /// One process's ring, with a store that further rings can share.
 pub(crate) struct Cluster {
     pub(crate) ring: Ring,
-    pub(crate) store: MemoryStore,
+    pub(crate) store: InMemoryMemberStore,
 }
 
 pub(crate) fn instance(id: &str, log_url: Option<&str>) -> MemberIdentity {
     MemberIdentity {
         id: MemberId::parse(id).unwrap(),
         incarnation: Ulid::new(),
-        roles: vec![Role::Ingester, Role::StoreGateway],
+        roles: vec![ClusterRole::Ingester, ClusterRole::StoreGateway],
         address: format!("{id}:9095"),
         zone: String::new(),
         log_url: log_url.map(str::to_owned),
@@ -38,14 +38,14 @@ fn config() -> RingConfig {
     RingConfig { lease_ttl: Duration::from_secs(2), tokens: 32, ..RingConfig::default() }
 }
 
-async fn ring_over(store: &MemoryStore, clock: SharedClock) -> Ring {
+async fn ring_over(store: &InMemoryMemberStore, clock: SharedClock) -> Ring {
     let deps = RingDeps { clock, registry: Registry::new() };
-    Ring::with_store(Arc::new(store.clone()), config(), deps).await.unwrap()
+    Ring::open_with_member_store(Arc::new(store.clone()), config(), deps).await.unwrap()
 }
 
 impl Cluster {
     pub(crate) async fn new() -> Self {
-        let store = MemoryStore::new();
+        let store = InMemoryMemberStore::new();
         Self { ring: ring_over(&store, SystemClock::shared()).await, store }
     }
 
@@ -73,20 +73,24 @@ fn healthy(snapshot: &RingSnapshot) -> usize {
 async fn members_join_change_and_leave() {
     let cluster = Cluster::new().await;
     let other = cluster.another().await;
-    let a = cluster.ring.join(instance("a", None), State::Joining).await.unwrap();
-    let b = other.join(instance("b", None), State::Active).await.unwrap();
+    let a = cluster.ring.join(instance("a", None), MemberLifecycleState::Joining).await.unwrap();
+    let b = other.join(instance("b", None), MemberLifecycleState::Active).await.unwrap();
     let two = cluster.until(|snapshot| healthy(snapshot) == 2).await;
-    assert_eq!((ids(&two), two.count_usable_members(Role::Ingester), two.epoch()), (vec!["a", "b"], 1, 2));
-    a.set_state(State::Active).await.unwrap();
-    cluster.until(|snapshot| snapshot.count_usable_members(Role::Ingester) == 2).await;
-    let since = b.set_read_only(true).await.unwrap();
-    assert!(since.is_some() && b.set_read_only(true).await.unwrap() == since);
-    let one = cluster.until(|snapshot| snapshot.ingesters_for(crate::RingHash(1), 9).len() == 1).await;
-    assert_eq!((one.epoch(), one.count_usable_members(Role::StoreGateway)), (2, 2));
-    b.set_state(State::Leaving).await.unwrap();
+    assert_eq!(
+        (ids(&two), two.count_usable_members(ClusterRole::Ingester), two.member_list_version()),
+        (vec!["a", "b"], 1, 2)
+    );
+    a.set_state(MemberLifecycleState::Active).await.unwrap();
+    cluster.until(|snapshot| snapshot.count_usable_members(ClusterRole::Ingester) == 2).await;
+    let since = b.set_read_only_and_get_start_ms(true).await.unwrap();
+    assert!(since.is_some() && b.set_read_only_and_get_start_ms(true).await.unwrap() == since);
+    let one =
+        cluster.until(|snapshot| snapshot.ingesters_for_ring_position(crate::HashRingPosition(1), 9).len() == 1).await;
+    assert_eq!((one.member_list_version(), one.count_usable_members(ClusterRole::StoreGateway)), (2, 2));
+    b.set_state(MemberLifecycleState::Leaving).await.unwrap();
     b.leave().await.unwrap();
     let last = cluster.until(|snapshot| snapshot.members().len() == 1).await;
-    assert_eq!((ids(&last), last.epoch()), (vec!["a"], 3));
+    assert_eq!((ids(&last), last.member_list_version()), (vec!["a"], 3));
     other.stop().await;
     a.leave().await.unwrap();
 }
@@ -94,12 +98,12 @@ async fn members_join_change_and_leave() {
 #[tokio::test]
 async fn a_restart_keeps_tokens_and_age() {
     let cluster = Cluster::new().await;
-    let _other = cluster.ring.join(instance("b", None), State::Active).await.unwrap();
-    let first = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
+    let _other = cluster.ring.join(instance("b", None), MemberLifecycleState::Active).await.unwrap();
+    let first = cluster.ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
     let before = cluster.until(|snapshot| healthy(snapshot) == 2).await;
     first.pause_for_restart().await.unwrap();
     cluster.until(|snapshot| healthy(snapshot) == 1 && snapshot.members().len() == 2).await;
-    let _again = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
+    let _again = cluster.ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
     let after = cluster.until(|snapshot| healthy(snapshot) == 2).await;
     let old = &before.members()[0].member;
     let new = &after.members()[0].member;
@@ -110,33 +114,36 @@ async fn a_restart_keeps_tokens_and_age() {
 #[tokio::test]
 async fn the_newest_start_supersedes_the_older() {
     let cluster = Cluster::new().await;
-    let old = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
+    let old = cluster.ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
     let young = instance("a", None);
     let incarnation = young.incarnation;
-    let new = cluster.another().await.join(young, State::Active).await.unwrap();
-    old.wait_until_superseded().await;
-    assert!(matches!(old.set_state(State::Leaving).await, Err(RingError::Superseded { .. })));
+    let new = cluster.another().await.join(young, MemberLifecycleState::Active).await.unwrap();
+    old.wait_until_id_is_taken_over().await;
+    assert!(matches!(old.set_state(MemberLifecycleState::Leaving).await, Err(RingError::Superseded { .. })));
     // The superseded process must not remove its successor when it leaves.
     old.leave().await.unwrap();
     let seen = cluster.until(|snapshot| healthy(snapshot) == 1).await;
-    assert_eq!((seen.members()[0].member.incarnation, seen.members()[0].member.state), (incarnation, State::Active));
+    assert_eq!(
+        (seen.members()[0].member.incarnation, seen.members()[0].member.state),
+        (incarnation, MemberLifecycleState::Active)
+    );
     new.leave().await.unwrap();
 }
 
 #[tokio::test]
 async fn lost_leases_and_wiped_keys_come_back() {
     let cluster = Cluster::new().await;
-    let _a = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
+    let _a = cluster.ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
     let other = cluster.another().await;
-    let _b = other.join(instance("b", Some("bucket")), State::Active).await.unwrap();
+    let _b = other.join(instance("b", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
     let before = cluster.until(|snapshot| healthy(snapshot) == 2).await;
     cluster.store.expire_leases();
     wait_until_stored(&cluster.store, 2).await;
-    assert_eq!(cluster.ring.handle().snapshot().epoch(), before.epoch());
+    assert_eq!(cluster.ring.handle().snapshot().member_list_version(), before.member_list_version());
 
-    cluster.store.wipe();
+    cluster.store.simulate_loss_of_all_keys();
     wait_until_stored(&cluster.store, 2).await;
-    let after = cluster.until(|snapshot| snapshot.epoch() > before.epoch()).await;
+    let after = cluster.until(|snapshot| snapshot.member_list_version() > before.member_list_version()).await;
     assert_eq!(ids(&after), ["a", "b"]);
     assert_eq!(after.members()[0].member.tokens, before.members()[0].member.tokens);
 }
@@ -145,13 +152,13 @@ async fn lost_leases_and_wiped_keys_come_back() {
 #[tokio::test]
 async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     let cluster = Cluster::new().await;
-    let _a = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
-    let _front = cluster.ring.join(instance("front", None), State::Active).await.unwrap();
+    let _a = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
+    let _front = cluster.ring.join(instance("front", None), MemberLifecycleState::Active).await.unwrap();
     // These members use separate rings. Dropping their memberships stops their heartbeats.
     let sleeper = cluster.another().await;
     let gone = cluster.another().await;
-    let sleeping = sleeper.join(instance("b", Some("bucket")), State::Active).await.unwrap();
-    let without_log = gone.join(instance("c", None), State::Active).await.unwrap();
+    let sleeping = sleeper.join(instance("b", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
+    let without_log = gone.join(instance("c", None), MemberLifecycleState::Active).await.unwrap();
     let before = cluster.until(|snapshot| healthy(snapshot) == 4).await;
     drop((sleeping, without_log));
     let handle = cluster.ring.handle();
@@ -166,8 +173,10 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
             }
         })
     };
-    cluster.store.wipe();
-    let restored = |snapshot: &RingSnapshot| snapshot.epoch() > before.epoch() + 2 && ids(snapshot).contains(&"b");
+    cluster.store.simulate_loss_of_all_keys();
+    let restored = |snapshot: &RingSnapshot| {
+        snapshot.member_list_version() > before.member_list_version() + 2 && ids(snapshot).contains(&"b")
+    };
     cluster.until(restored).await;
     wait_until_stored(&cluster.store, 2).await;
     // A newly opened ring also sees `b`, but not `c`, which had no log.
@@ -180,7 +189,7 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     // Once recovered, the member is removed.
     let dead = handle.snapshot().get(&MemberId::parse("b").unwrap()).unwrap().member.clone();
     let removed = async {
-        while !handle.remove_recovered(&dead).await.unwrap() {
+        while !handle.try_remove_recovered_member(&dead).await.unwrap() {
             tokio::task::yield_now().await;
         }
     };
@@ -189,7 +198,7 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
 }
 
 /// Waits until the store itself has `count` live members.
-async fn wait_until_stored(store: &MemoryStore, count: usize) {
+async fn wait_until_stored(store: &InMemoryMemberStore, count: usize) {
     let there = async {
         loop {
             let view = View::from(store.list().await.unwrap());
@@ -207,34 +216,38 @@ async fn wait_until_stored(store: &MemoryStore, count: usize) {
 #[tokio::test]
 async fn the_last_list_holds_while_the_store_is_away() {
     let cluster = Cluster::new().await;
-    let a = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
-    let _b = cluster.another().await.join(instance("b", None), State::Active).await.unwrap();
+    let a = cluster.ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
+    let _b = cluster.another().await.join(instance("b", None), MemberLifecycleState::Active).await.unwrap();
     cluster.until(|snapshot| healthy(snapshot) == 2).await;
-    cluster.store.set_down(true);
-    assert!(matches!(a.set_state(State::Leaving).await, Err(RingError::Store(StoreError::Unavailable { .. }))));
+    cluster.store.simulate_outage(true);
+    assert!(matches!(
+        a.set_state(MemberLifecycleState::Leaving).await,
+        Err(RingError::Store(MemberStoreError::Unavailable { .. }))
+    ));
     assert_eq!(healthy(&cluster.ring.handle().snapshot()), 2);
-    cluster.store.set_down(false);
+    cluster.store.simulate_outage(false);
     // The state change that failed can be repeated now.
-    a.set_state(State::Leaving).await.unwrap();
-    cluster.until(|snapshot| snapshot.members()[0].member.state == State::Leaving).await;
-    cluster.store.compact();
+    a.set_state(MemberLifecycleState::Leaving).await.unwrap();
+    cluster.until(|snapshot| snapshot.members()[0].member.state == MemberLifecycleState::Leaving).await;
+    cluster.store.discard_revision_history();
     cluster.store.end_all_watches();
-    a.set_state(State::Active).await.unwrap();
-    cluster.until(|snapshot| snapshot.members()[0].member.state == State::Active).await;
+    a.set_state(MemberLifecycleState::Active).await.unwrap();
+    cluster.until(|snapshot| snapshot.members()[0].member.state == MemberLifecycleState::Active).await;
 }
 
 #[tokio::test]
 async fn many_join_at_once_with_different_tokens() {
     let cluster = Cluster::new().await;
-    let joins = (0..16).map(|index| cluster.ring.join(instance(&format!("m-{index}"), None), State::Active));
+    let joins =
+        (0..16).map(|index| cluster.ring.join(instance(&format!("m-{index}"), None), MemberLifecycleState::Active));
     let members: Vec<Membership> = futures::future::try_join_all(joins).await.unwrap();
     let snapshot = cluster.until(|snapshot| healthy(snapshot) == 16).await;
-    assert_eq!(snapshot.epoch(), 16);
+    assert_eq!(snapshot.member_list_version(), 16);
     let mut tokens: Vec<u32> = snapshot.members().iter().flat_map(|seen| seen.member.tokens.clone()).collect();
     tokens.sort_unstable();
     tokens.dedup();
     assert_eq!(tokens.len(), 16 * 32);
-    assert!(snapshot.ring_fraction_by_member(Role::Ingester).iter().all(|(_, share)| *share < 1.25 / 16.0));
+    assert!(snapshot.ring_fraction_by_member(ClusterRole::Ingester).iter().all(|(_, share)| *share < 1.25 / 16.0));
     drop(members);
 }
 
@@ -242,15 +255,18 @@ async fn many_join_at_once_with_different_tokens() {
 /// accepted.
 #[tokio::test]
 async fn a_list_that_drops_most_is_held_back_for_the_grace() {
-    let store = MemoryStore::new();
+    let store = InMemoryMemberStore::new();
     let clock = FakeClock::default();
     let members = crate::fixtures::cluster(5, &[]);
-    let writes = |members: &[Member]| -> Vec<KeyWrite> { members.iter().cloned().map(KeyWrite::Member).collect() };
-    store.commit(Transaction { guards: Vec::new(), writes: writes(&members) }).await.unwrap();
+    let writes = |members: &[ClusterMemberRecord]| -> Vec<MemberStoreWrite> {
+        members.iter().cloned().map(MemberStoreWrite::Member).collect()
+    };
+    store.commit(MemberStoreTransaction { guards: Vec::new(), writes: writes(&members) }).await.unwrap();
     let ring = ring_over(&store, clock.to_shared_clock()).await;
     assert_eq!(ring.handle().snapshot().members().len(), 5);
-    let gone: Vec<KeyWrite> = members[1..].iter().map(|member| KeyWrite::DropMember(member.id.clone())).collect();
-    store.commit(Transaction { guards: Vec::new(), writes: gone }).await.unwrap();
+    let gone: Vec<MemberStoreWrite> =
+        members[1..].iter().map(|member| MemberStoreWrite::DropMember(member.id.clone())).collect();
+    store.commit(MemberStoreTransaction { guards: Vec::new(), writes: gone }).await.unwrap();
     clock.wait_for_pending_sleeps(1).await;
     assert_eq!(ring.handle().snapshot().members().len(), 5);
     clock.advance(config().drop_grace);
@@ -261,36 +277,36 @@ async fn a_list_that_drops_most_is_held_back_for_the_grace() {
 
 #[tokio::test]
 async fn members_without_log_are_removed_when_gone_and_those_with_one_are_told() {
-    let store = MemoryStore::new();
+    let store = InMemoryMemberStore::new();
     let clock = FakeClock::default();
     let ring = ring_over(&store, clock.to_shared_clock()).await;
-    let _me = ring.join(instance("me", None), State::Active).await.unwrap();
-    let _you = ring.join(instance("you", None), State::Active).await.unwrap();
-    let plain = ring.join(instance("plain", None), State::Active).await.unwrap();
-    let logged = ring.join(instance("logged", Some("bucket")), State::Active).await.unwrap();
+    let _me = ring.join(instance("me", None), MemberLifecycleState::Active).await.unwrap();
+    let _you = ring.join(instance("you", None), MemberLifecycleState::Active).await.unwrap();
+    let plain = ring.join(instance("plain", None), MemberLifecycleState::Active).await.unwrap();
+    let logged = ring.join(instance("logged", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
     plain.pause_for_restart().await.unwrap();
     logged.pause_for_restart().await.unwrap();
     let handle = ring.handle();
     handle.wait_for_snapshot(|snapshot| healthy(snapshot) == 2).await;
-    assert!(handle.lost_members().is_empty());
+    assert!(handle.members_due_for_recovery_or_removal().is_empty());
     clock.advance(config().forget_after);
     tokio::time::timeout(Duration::from_secs(20), handle.wait_for_snapshot(|snapshot| snapshot.members().len() == 3))
         .await
         .unwrap();
-    let lost = handle.lost_members();
+    let lost = handle.members_due_for_recovery_or_removal();
     assert_eq!(lost.iter().map(|member| member.id.as_str()).collect::<Vec<_>>(), ["logged"]);
-    assert!(handle.remove_recovered(&lost[0]).await.unwrap());
-    assert!(!handle.remove_recovered(&lost[0]).await.unwrap());
+    assert!(handle.try_remove_recovered_member(&lost[0]).await.unwrap());
+    assert!(!handle.try_remove_recovered_member(&lost[0]).await.unwrap());
 }
 
 #[tokio::test]
 async fn one_that_came_back_is_not_removed() {
     let cluster = Cluster::new().await;
-    let first = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
+    let first = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
     first.pause_for_restart().await.unwrap();
     let dead = cluster.until(|snapshot| snapshot.members().len() == 1).await.members()[0].member.clone();
-    let _again = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
-    assert!(!cluster.ring.handle().remove_recovered(&dead).await.unwrap());
+    let _again = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
+    assert!(!cluster.ring.handle().try_remove_recovered_member(&dead).await.unwrap());
 }
 
 #[tokio::test]
@@ -298,8 +314,9 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     let cluster = Cluster::new().await;
     let ring = cluster.ring.handle();
     let [disk, bucket] = ["disk", "bucket"].map(|id| MemberId::parse(id).unwrap());
-    let on_disk = cluster.ring.join(instance("disk", Some("file:///x/log")), State::Active).await.unwrap();
-    let shared = cluster.ring.join(instance("bucket", Some("bucket")), State::Active).await.unwrap();
+    let on_disk =
+        cluster.ring.join(instance("disk", Some("file:///x/log")), MemberLifecycleState::Active).await.unwrap();
+    let shared = cluster.ring.join(instance("bucket", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
     let error = ring.forget_dead_member(&disk, true).await.unwrap_err();
     assert!(error.to_string().contains("is still alive"), "{error}");
     on_disk.pause_for_restart().await.unwrap();
@@ -314,15 +331,17 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     }
     assert_eq!(error.code(), ErrorCode::FailedPrecondition);
     // A recoverable log is never abandoned, even if the operator accepts the loss.
-    assert_eq!(ring.forget_dead_member(&bucket, true).await.unwrap(), ForgetOutcome::Marked);
+    assert_eq!(ring.forget_dead_member(&bucket, true).await.unwrap(), ForgetMemberOutcome::Marked);
     assert_eq!(ring.shared.metrics.logs_given_up_total.get(), 0);
-    let epoch = cluster.until(|snapshot| snapshot.members().len() == 2 && healthy(snapshot) == 0).await.epoch();
-    assert_eq!(ring.forget_dead_member(&disk, true).await.unwrap(), ForgetOutcome::RemovedWithItsLog);
+    let epoch =
+        cluster.until(|snapshot| snapshot.members().len() == 2 && healthy(snapshot) == 0).await.member_list_version();
+    assert_eq!(ring.forget_dead_member(&disk, true).await.unwrap(), ForgetMemberOutcome::RemovedWithItsLog);
     let after = cluster.until(|snapshot| ids(snapshot) == ["bucket"]).await;
-    assert_eq!((after.epoch(), ring.shared.metrics.logs_given_up_total.get()), (epoch + 1, 1));
+    assert_eq!((after.member_list_version(), ring.shared.metrics.logs_given_up_total.get()), (epoch + 1, 1));
     assert!(matches!(ring.forget_dead_member(&disk, true).await, Err(RingError::NotFound(_))));
     // The process can join again as a new member.
-    let _again = cluster.ring.join(instance("disk", Some("file:///x/log")), State::Active).await.unwrap();
+    let _again =
+        cluster.ring.join(instance("disk", Some("file:///x/log")), MemberLifecycleState::Active).await.unwrap();
     cluster.until(|snapshot| healthy(snapshot) == 1 && snapshot.members().len() == 2).await;
 }
 
@@ -336,38 +355,38 @@ async fn keys_that_cannot_be_are_refused() {
 
 #[tokio::test]
 async fn guards_are_all_or_nothing() {
-    let store = MemoryStore::new();
-    let epoch = |revision, value| Transaction {
+    let store = InMemoryMemberStore::new();
+    let epoch = |revision, value| MemberStoreTransaction {
         guards: vec![RevisionPrecondition::Epoch(revision)],
-        writes: vec![KeyWrite::Epoch(value), KeyWrite::Forget(MemberId::parse("x").unwrap())],
+        writes: vec![MemberStoreWrite::Epoch(value), MemberStoreWrite::Forget(MemberId::parse("x").unwrap())],
     };
     assert!(store.commit(epoch(0, 5)).await.unwrap());
     assert!(!store.commit(epoch(0, 6)).await.unwrap());
     let view = View::from(store.list().await.unwrap());
-    assert_eq!((view.epoch, view.forget.len()), (Some(VersionedValue { value: 5, revision: 1 }), 1));
+    assert_eq!((view.epoch, view.forget.len()), (Some(ValueWithRevision { value: 5, revision: 1 }), 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_complete_only_while_the_lease_is_alive() {
-    let store = MemoryStore::new();
+    let store = InMemoryMemberStore::new();
     let clock = FakeClock::default();
     let ring = ring_over(&store, clock.to_shared_clock()).await;
     let handle = ring.handle();
-    assert!(handle.snapshot_if_complete().is_none(), "nobody waits for a process that has not joined");
-    let _membership = ring.join(instance("a", None), State::Active).await.unwrap();
+    assert!(handle.snapshot_if_no_member_is_missing().is_none(), "nobody waits for a process that has not joined");
+    let _membership = ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
     handle.wait_for_snapshot(|snapshot| healthy(snapshot) == 1).await;
-    assert!(handle.snapshot_if_complete().is_some());
-    store.set_down(true);
+    assert!(handle.snapshot_if_no_member_is_missing().is_some());
+    store.simulate_outage(true);
     clock.advance(config().lease_ttl);
-    assert!(handle.snapshot_if_complete().is_none());
-    store.set_down(false);
+    assert!(handle.snapshot_if_no_member_is_missing().is_none());
+    store.simulate_outage(false);
     for _ in 0..10 {
         clock.advance(config().lease_ttl / 4);
         // With paused time, this returns once all other tasks are idle.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(handle.snapshot_if_complete().is_some());
+    assert!(handle.snapshot_if_no_member_is_missing().is_some());
     // After a machine was suspended, only its wall clock shows the elapsed time.
     clock.jump_to_unix_nanos(clock.to_shared_clock().unix_nanos() + 60_000_000_000);
-    assert!(handle.snapshot_if_complete().is_none());
+    assert!(handle.snapshot_if_no_member_is_missing().is_none());
 }

@@ -6,9 +6,9 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::fixtures::cluster;
-use crate::member::Member;
+use crate::member::ClusterMemberRecord;
 
-fn ring(members: &[Member]) -> TokenRing {
+fn ring(members: &[ClusterMemberRecord]) -> TokenRing {
     TokenRing::new(members.iter().map(|member| (member.tokens.as_slice(), member.zone.as_str())))
 }
 
@@ -16,16 +16,16 @@ fn ring(members: &[Member]) -> TokenRing {
 fn a_key_belongs_to_the_first_token_at_or_after_it() {
     let ring = TokenRing::new([(&[10_u32, 30][..], ""), (&[20, 30], "")]);
     for (key, owner) in [(0, 0), (10, 0), (11, 1), (20, 1), (21, 0), (30, 0), (31, 0), (u32::MAX, 0)] {
-        assert_eq!(ring.first_usable_member(RingHash(key), |_| true), Some(owner), "{key}");
+        assert_eq!(ring.first_usable_member(HashRingPosition(key), |_| true), Some(owner), "{key}");
     }
-    assert_eq!(ring.neighbours(RingHash(11), 9, |_| true), [1, 0]);
+    assert_eq!(ring.usable_members_clockwise_from(HashRingPosition(11), 9, |_| true), [1, 0]);
     assert_eq!(ring.ring_fraction_by_member().iter().sum::<f64>(), 1.0);
-    assert_eq!(TokenRing::default().first_usable_member(RingHash(1), |_| true), None);
-    assert!(TokenRing::new([(&[][..], "")]).neighbours(RingHash(1), 3, |_| true).is_empty());
+    assert_eq!(TokenRing::default().first_usable_member(HashRingPosition(1), |_| true), None);
+    assert!(TokenRing::new([(&[][..], "")]).usable_members_clockwise_from(HashRingPosition(1), 3, |_| true).is_empty());
 }
 
 /// A direct, unoptimised implementation of the documented lookup.
-fn plain_walk(members: &[Member], key: u32) -> Vec<usize> {
+fn plain_walk(members: &[ClusterMemberRecord], key: u32) -> Vec<usize> {
     let mut circle: BTreeMap<u32, usize> = BTreeMap::new();
     for (number, member) in members.iter().enumerate() {
         for token in &member.tokens {
@@ -43,9 +43,9 @@ proptest! {
         let ring = ring(&members);
         let usable = |member: usize| !down.contains(&member);
         let expected: Vec<usize> = plain_walk(&members, key).into_iter().filter(|member| usable(*member)).collect();
-        prop_assert_eq!(ring.first_usable_member(RingHash(key), usable), expected.first().copied());
-        prop_assert_eq!(ring.neighbours(RingHash(key), usize::MAX, usable), expected.clone());
-        prop_assert_eq!(ring.neighbours(RingHash(key), 2, usable), &expected[..expected.len().min(2)]);
+        prop_assert_eq!(ring.first_usable_member(HashRingPosition(key), usable), expected.first().copied());
+        prop_assert_eq!(ring.usable_members_clockwise_from(HashRingPosition(key), usize::MAX, usable), expected.clone());
+        prop_assert_eq!(ring.usable_members_clockwise_from(HashRingPosition(key), 2, usable), &expected[..expected.len().min(2)]);
     }
 
     /// Readers that learned of the members in different orders agree.
@@ -57,7 +57,7 @@ proptest! {
         shuffled.sort_by(|a, b| a.id.cmp(&b.id));
         let one = ring(&members);
         let other = ring(&shuffled);
-        prop_assert_eq!(one.neighbours(RingHash(key), 5, |_| true), other.neighbours(RingHash(key), 5, |_| true));
+        prop_assert_eq!(one.usable_members_clockwise_from(HashRingPosition(key), 5, |_| true), other.usable_members_clockwise_from(HashRingPosition(key), 5, |_| true));
     }
 
     /// The keys of a member that is down move to its neighbours, and no other key moves.
@@ -67,10 +67,10 @@ proptest! {
         let ring = ring(&members);
         let dead = dead % size;
         for key in keys {
-            let owner = ring.first_usable_member(RingHash(key), |_| true).unwrap();
-            let now = ring.first_usable_member(RingHash(key), |member| member != dead).unwrap();
+            let owner = ring.first_usable_member(HashRingPosition(key), |_| true).unwrap();
+            let now = ring.first_usable_member(HashRingPosition(key), |member| member != dead).unwrap();
             if owner == dead {
-                prop_assert_eq!(now, ring.neighbours(RingHash(key), 2, |_| true)[1]);
+                prop_assert_eq!(now, ring.usable_members_clockwise_from(HashRingPosition(key), 2, |_| true)[1]);
             } else {
                 prop_assert_eq!(now, owner);
             }
@@ -82,13 +82,13 @@ proptest! {
     fn neighbours_honour_zones(size in 3_usize..12, key: u32) {
         let members = cluster(size, &["a", "b", "c"]);
         let ring = ring(&members);
-        let all = ring.neighbours(RingHash(key), usize::MAX, |_| true);
+        let all = ring.usable_members_clockwise_from(HashRingPosition(key), usize::MAX, |_| true);
         prop_assert_eq!(all.len(), size);
-        prop_assert_eq!(all[0], ring.first_usable_member(RingHash(key), |_| true).unwrap());
+        prop_assert_eq!(all[0], ring.first_usable_member(HashRingPosition(key), |_| true).unwrap());
         let zones: HashSet<&str> = all[..3].iter().map(|member| members[*member].zone.as_str()).collect();
         prop_assert_eq!(zones.len(), 3);
         for count in 0..size {
-            prop_assert_eq!(&ring.neighbours(RingHash(key), count, |_| true), &all[..count]);
+            prop_assert_eq!(&ring.usable_members_clockwise_from(HashRingPosition(key), count, |_| true), &all[..count]);
         }
     }
 }

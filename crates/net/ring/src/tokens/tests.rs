@@ -6,16 +6,16 @@ use rand::seq::IndexedRandom as _;
 
 use super::*;
 use crate::fixtures::{member, owners_of};
-use crate::member::{Member, Role};
+use crate::member::{ClusterMemberRecord, ClusterRole};
 
-fn join(members: &mut Vec<Member>, name: &str, count: usize) {
-    let others: Vec<&Member> = members.iter().collect();
+fn join(members: &mut Vec<ClusterMemberRecord>, name: &str, count: usize) {
+    let others: Vec<&ClusterMemberRecord> = members.iter().collect();
     let tokens = choose_ring_tokens(name, &[], count, &others);
     assert_eq!(tokens.len(), count);
-    members.push(Member { tokens, ..member(name, &[Role::Ingester]) });
+    members.push(ClusterMemberRecord { tokens, ..member(name, &[ClusterRole::Ingester]) });
 }
 
-fn cluster(size: usize, count: usize) -> Vec<Member> {
+fn cluster(size: usize, count: usize) -> Vec<ClusterMemberRecord> {
     let mut members = Vec::new();
     for index in 0..size {
         join(&mut members, &format!("ingester-{index}"), count);
@@ -24,7 +24,7 @@ fn cluster(size: usize, count: usize) -> Vec<Member> {
 }
 
 /// The ratio of the largest share to the fair share.
-fn worst(members: &[Member]) -> f64 {
+fn worst(members: &[ClusterMemberRecord]) -> f64 {
     let mut all: Vec<(u32, usize)> = members
         .iter()
         .enumerate()
@@ -77,7 +77,7 @@ fn shares_stay_fair_while_members_come_and_go() {
 fn tokens_are_kept_trimmed_and_filled_up() {
     let members = cluster(4, 128);
     let (last, others) = members.split_last().unwrap();
-    let others: Vec<&Member> = others.iter().collect();
+    let others: Vec<&ClusterMemberRecord> = others.iter().collect();
     let again = |count| choose_ring_tokens("ingester-3", &last.tokens, count, &others);
     assert_eq!(again(128), last.tokens);
     let fewer = again(64);
@@ -91,7 +91,7 @@ fn tokens_are_kept_trimmed_and_filled_up() {
 
 #[test]
 fn a_full_circle_is_no_endless_loop() {
-    let one = |tokens| Member { tokens, ..member("a", &[Role::Ingester]) };
+    let one = |tokens| ClusterMemberRecord { tokens, ..member("a", &[ClusterRole::Ingester]) };
     let full = one((0..2000).collect());
     let tokens = choose_ring_tokens("b", &[], 128, &[&full]);
     assert!(tokens.iter().all(|token| !full.tokens.contains(token)) && !tokens.is_empty());

@@ -9,7 +9,7 @@ use flamelake_auth::{RequiredAccess, Right};
 use http::{HeaderValue, Method, Request, Response};
 use tracing::info;
 
-use crate::Caller;
+use crate::CallerAddress;
 use crate::measure::outcome;
 
 /// Logged paths are truncated, because a path can be as long as the limit for all headers of the request.
@@ -55,7 +55,7 @@ impl Change {
         request.extensions().get::<MatchedPath>().map(|_| Self {
             is_admitted: true,
             token: token.unwrap_or_default().to_owned(),
-            caller: request.extensions().get::<Caller>().map(|caller| caller.address),
+            caller: request.extensions().get::<CallerAddress>().map(|caller| caller.address),
             tenants: tenants.and_then(|tenants| tenants.to_str().ok()).unwrap_or_default().to_owned(),
             method: request.method().clone(),
             path: request.uri().path().chars().take(PATH_CHARS_MAX).collect(),

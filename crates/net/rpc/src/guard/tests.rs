@@ -1,6 +1,6 @@
 //! Tests of the responses to refused requests, and of who may operate a server that requires no tokens.
 
-use flamelake_auth::{OperatorPolicy, RequiredAccess, Right, VisibleTenants};
+use flamelake_auth::{OperatorAccessPolicy, RequiredAccess, Right, VisibleTenants};
 use prometheus::Registry;
 
 use super::*;
@@ -50,10 +50,10 @@ async fn without_tokens(
     let routes = ["/open", "/push", "/query", "/settings", "/delete", "/admin"].into_iter();
     let routes = routes.fold(axum::Router::new(), |routes, path| routes.route(path, any(show)));
     let layer =
-        async |State(guard): State<AccessGuard>, request, next| check(&guard, Tenancy::Single, request, next).await;
+        async |State(guard): State<AccessGuard>, request, next| check(&guard, TenancyMode::Single, request, next).await;
     let routes = routes.layer(axum::middleware::from_fn_with_state(guard.clone(), layer));
     let mut request =
-        Request::builder().method(method).uri(path).extension(Caller { address: address.parse().unwrap() });
+        Request::builder().method(method).uri(path).extension(CallerAddress { address: address.parse().unwrap() });
     if let Some((name, value)) = header {
         request = request.header(name, value);
     }
@@ -66,8 +66,8 @@ async fn without_tokens(
 #[tokio::test]
 async fn without_tokens_only_this_machine_operates() {
     let guard = |operators| AccessGuard::without_tokens(operators, access, &Registry::new());
-    let local = guard(OperatorPolicy::Local);
-    let open = guard(OperatorPolicy::Everybody);
+    let local = guard(OperatorAccessPolicy::Local);
+    let open = guard(OperatorAccessPolicy::Everybody);
     let here = "127.0.0.1:5";
     let there = "192.0.2.1:5";
     for path in ["/open", "/push", "/query", "/settings"] {

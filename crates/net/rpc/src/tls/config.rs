@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 
-use flamelake_config::KeywordValue;
+use flamelake_config::CaseInsensitiveKeyword;
 
 use super::files::TlsError;
 
@@ -18,7 +18,7 @@ flamelake_config::section! {
         /// PEM file with the CA certificates of clients.
         "server.http-tls-client-ca" | "server.http-tls-ca-path" => pub client_ca: String = String::new(),
         /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required.
-        "server.http-tls-client-auth" => pub client_auth: KeywordValue = "none".into(),
+        "server.http-tls-client-auth" => pub client_auth: CaseInsensitiveKeyword = "none".into(),
         /// Path below which a reverse proxy serves this server, for example `/profiles`, if the proxy passes the path on unchanged. The
         /// public and the admin port then serve every route with and without this prefix. Not needed if the proxy removes the prefix.
         "server.path-prefix" => pub path_prefix: String = String::new(),
@@ -36,7 +36,7 @@ flamelake_config::section! {
         "server.grpc-tls-client-ca" | "server.grpc-tls-ca-path" => pub client_ca: String = String::new(),
         /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required. With `require`,
         /// only processes whose `rpc.tls-cert-path` was signed by these CAs can connect.
-        "server.grpc-tls-client-auth" => pub client_auth: KeywordValue = "none".into(),
+        "server.grpc-tls-client-auth" => pub client_auth: CaseInsensitiveKeyword = "none".into(),
     }
 }
 
@@ -50,7 +50,7 @@ flamelake_config::section! {
         /// PEM file with the CA certificates of clients.
         "server.admin-tls-client-ca" | "server.admin-tls-ca-path" => pub client_ca: String = String::new(),
         /// Client certificates: `none` = not requested, `request` = checked if the client sends one, `require` = required.
-        "server.admin-tls-client-auth" => pub client_auth: KeywordValue = "none".into(),
+        "server.admin-tls-client-auth" => pub client_auth: CaseInsensitiveKeyword = "none".into(),
     }
 }
 
@@ -83,7 +83,7 @@ pub enum ClientAuth {
 
 /// The files of a port with TLS: the certificate, its key and, for mutual TLS, the CA certificates of clients.
 #[derive(Clone, Debug)]
-pub struct ListenTlsFiles {
+pub struct ListenerTlsFiles {
     pub(super) prefix: &'static str,
     pub(super) cert: PathBuf,
     pub(super) key: PathBuf,
@@ -91,9 +91,9 @@ pub struct ListenTlsFiles {
     pub(super) client_auth: ClientAuth,
 }
 
-impl ListenTlsFiles {
+impl ListenerTlsFiles {
     /// Whether the port accepts only clients with a certificate from one of its CAs.
-    pub fn is_mutual(&self) -> bool {
+    pub fn requires_client_certificate(&self) -> bool {
         self.client_auth == ClientAuth::Require
     }
 
@@ -119,7 +119,7 @@ impl ListenTlsFiles {
     fn from_keys(
         prefix: &'static str,
         [cert, key, client_ca]: [&String; 3],
-        client_auth: &KeywordValue,
+        client_auth: &CaseInsensitiveKeyword,
     ) -> Result<Option<Self>, TlsError> {
         let wrong = |problem: &str| Err(TlsError::Config { problem: format!("{prefix}-{problem}") });
         let client_auth = match client_auth.as_str() {
@@ -156,7 +156,7 @@ mod tests {
         let of = |texts: [&str; 4]| {
             let texts = texts.map(str::to_owned);
             let found =
-                ListenTlsFiles::from_keys("server.http-tls", [&texts[0], &texts[1], &texts[2]], &(&*texts[3]).into());
+                ListenerTlsFiles::from_keys("server.http-tls", [&texts[0], &texts[1], &texts[2]], &(&*texts[3]).into());
             found.map(|files| files.map(|files| files.client_auth)).map_err(|error| error.to_string())
         };
         assert_eq!(of(["", "", "", "none"]), Ok(None));

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::config::{ClientAuth, ListenTlsFiles};
+use super::config::{ClientAuth, ListenerTlsFiles};
 use super::files::{Pem, Reloadable, TlsError, provider};
 use super::validity::{CertificateKind, CertificateValidity};
 
@@ -30,27 +30,27 @@ const PLAIN_TEXT_TIMEOUT: Duration = Duration::from_secs(1);
 const HANDSHAKE_RECORD: u8 = 22;
 
 /// The TLS configuration of a port: its certificate, and the clients that it accepts.
-pub struct ListenTls {
-    files: ListenTlsFiles,
+pub struct ListenerTlsAcceptor {
+    files: ListenerTlsFiles,
     current: Reloadable<ServerConfig>,
     handshakes: Semaphore,
 }
 
-impl ListenTls {
+impl ListenerTlsAcceptor {
     /// Reads the files at startup. Fails if one of them is invalid.
-    pub fn open(files: ListenTlsFiles) -> Result<Self, TlsError> {
+    pub fn open(files: ListenerTlsFiles) -> Result<Self, TlsError> {
         let read = read(&files)?;
         let config = config(&files, &read)?;
         Ok(Self { current: Reloadable::new(read, config), files, handshakes: Semaphore::new(HANDSHAKES_MAX) })
     }
 
     /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
-    pub fn reload(&self) -> Result<bool, TlsError> {
+    pub fn reload_and_report_if_changed(&self) -> Result<bool, TlsError> {
         self.current.rebuild_if_changed(read(&self.files)?, |read| config(&self.files, read))
     }
 
     /// Returns the validity periods of the certificates in use.
-    pub fn validity(&self) -> Vec<(CertificateKind, CertificateValidity)> {
+    pub fn certificate_validity_periods(&self) -> Vec<(CertificateKind, CertificateValidity)> {
         let files = self.current.files();
         let [certificate, _key, authorities @ ..] = &files[..] else { return Vec::new() };
         let used = std::iter::once((CertificateKind::Own, certificate));
@@ -76,9 +76,9 @@ impl ListenTls {
     }
 }
 
-impl fmt::Debug for ListenTls {
+impl fmt::Debug for ListenerTlsAcceptor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ListenTls").field("files", &self.files).finish_non_exhaustive()
+        f.debug_struct("ListenerTlsAcceptor").field("files", &self.files).finish_non_exhaustive()
     }
 }
 
@@ -99,7 +99,7 @@ async fn refuse_plain_text(mut stream: TcpStream, first: u8) -> io::Error {
 }
 
 /// Reads the certificate, the key and, if client certificates are requested, the CA certificates, in this order.
-fn read(files: &ListenTlsFiles) -> Result<Vec<Pem>, TlsError> {
+fn read(files: &ListenerTlsFiles) -> Result<Vec<Pem>, TlsError> {
     [Some(&files.cert), Some(&files.key), files.client_ca.as_ref()]
         .into_iter()
         .flatten()
@@ -107,7 +107,7 @@ fn read(files: &ListenTlsFiles) -> Result<Vec<Pem>, TlsError> {
         .collect()
 }
 
-fn config(files: &ListenTlsFiles, read: &[Pem]) -> Result<ServerConfig, TlsError> {
+fn config(files: &ListenerTlsFiles, read: &[Pem]) -> Result<ServerConfig, TlsError> {
     let [certificate, key, authorities @ ..] = read else {
         return Err(TlsError::Config { problem: format!("{}-cert-path and its key are not given", files.prefix) });
     };

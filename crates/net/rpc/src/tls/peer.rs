@@ -17,7 +17,7 @@ use super::files::{Pem, Reloadable, TlsError, provider};
 use super::validity::{CertificateKind, CertificateValidity};
 
 /// The CAs that this process trusts, and the certificate that it presents to other processes.
-pub struct PeerTls {
+pub struct PeerTlsConnector {
     files: Files,
     current: Reloadable<ClientConfig>,
     server_name: Option<ServerName<'static>>,
@@ -30,7 +30,7 @@ struct Files {
     own: Option<[PathBuf; 2]>,
 }
 
-impl PeerTls {
+impl PeerTlsConnector {
     /// Reads the files at startup. Returns `None` if calls use plain text, and fails if a file is invalid.
     pub fn open(config: &PeerTlsConfig) -> Result<Option<Self>, TlsError> {
         let PeerTlsConfig { enabled, ca_path, cert_path, key_path, server_name } = config;
@@ -53,12 +53,12 @@ impl PeerTls {
     }
 
     /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
-    pub fn reload(&self) -> Result<bool, TlsError> {
+    pub fn reload_and_report_if_changed(&self) -> Result<bool, TlsError> {
         self.current.rebuild_if_changed(self.files.read()?, |read| self.files.config(read))
     }
 
     /// Returns the validity periods of the certificates in use, except for the machine's own CA certificates.
-    pub fn validity(&self) -> Vec<(CertificateKind, CertificateValidity)> {
+    pub fn certificate_validity_periods(&self) -> Vec<(CertificateKind, CertificateValidity)> {
         let files = self.current.files();
         let (authorities, own) = files.split_at(usize::from(self.files.authorities.is_some()));
         let used = authorities.iter().map(|file| (CertificateKind::Authorities, file));
@@ -114,8 +114,8 @@ fn machine_roots() -> RootCertStore {
     roots
 }
 
-impl fmt::Debug for PeerTls {
+impl fmt::Debug for PeerTlsConnector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("PeerTls").field("files", &self.files).finish_non_exhaustive()
+        f.debug_struct("PeerTlsConnector").field("files", &self.files).finish_non_exhaustive()
     }
 }

@@ -1,12 +1,12 @@
 //! Connect unary, in JSON and binary, by POST and GET.
 
-use flamelake_rpc::Tenancy;
+use flamelake_rpc::TenancyMode;
 use http::Method;
 
 use crate::support::*;
 
 async fn server() -> TestServer {
-    TestServer::start(Tenancy::Single).await
+    TestServer::start(TenancyMode::Single).await
 }
 
 #[tokio::test]
@@ -129,7 +129,7 @@ async fn every_code_has_its_status_and_body() {
     let statuses = [499, 500, 400, 504, 404, 409, 403, 429, 400, 409, 400, 501, 500, 503, 500, 401];
     for (number, status) in (1u8..).zip(statuses) {
         let answer = server.send(TestRequest::proto(FAIL, &Echo { number: number.into(), ..echo("why") })).await;
-        let code = flamelake_rpc::code::from_grpc_number(number).unwrap();
+        let code = flamelake_rpc::code::error_code_from_grpc_number(number).unwrap();
         assert_eq!(answer.error(), (status, code.name().to_owned(), "why".to_owned()));
     }
     let answer = server.send(TestRequest::json(FAIL, r#"{"number":5}"#).gzipped()).await;
@@ -220,7 +220,7 @@ async fn panics_are_answered_and_counted() {
 
 #[tokio::test]
 async fn tenants_come_from_the_header_when_wanted() {
-    let server = TestServer::start(Tenancy::Multi).await;
+    let server = TestServer::start(TenancyMode::Multi).await;
     let who = |tenant: &str| TestRequest::json(WHO, "{}").header("x-scope-orgid", tenant);
     assert_eq!(server.send(who("b|a|b")).await.echo_json().text, "a|b false false");
     for request in [TestRequest::json(WHO, "{}"), who(""), who("|"), who("a/b")] {

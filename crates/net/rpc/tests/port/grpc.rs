@@ -1,6 +1,6 @@
 //! gRPC and gRPC-Web, health and reflection.
 
-use flamelake_rpc::Tenancy;
+use flamelake_rpc::TenancyMode;
 use http::uri::PathAndQuery;
 use prost::Message as _;
 use tonic::client::Grpc;
@@ -32,7 +32,7 @@ async fn call(
 
 #[tokio::test]
 async fn unary_calls_with_and_without_gzip() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     let channel = channel(&server).await;
     let mut plain = Grpc::new(channel.clone());
     let mut gzip = Grpc::new(channel)
@@ -48,7 +48,7 @@ async fn unary_calls_with_and_without_gzip() {
 
 #[tokio::test]
 async fn errors_keep_code_and_message() {
-    let server = TestServer::start(Tenancy::Multi).await;
+    let server = TestServer::start(TenancyMode::Multi).await;
     let mut client = Grpc::new(channel(&server).await);
     let with_tenant = |message: Echo| {
         let mut request = Request::new(message);
@@ -96,7 +96,7 @@ fn frames(mut body: &[u8]) -> Vec<(u8, Vec<u8>)> {
 
 #[tokio::test]
 async fn grpc_web_over_http1() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     let send = |path: &str, content_type: &str, message: Vec<u8>| {
         server.send(TestRequest::post(path, content_type, frame(0, &message)))
     };
@@ -119,7 +119,7 @@ async fn grpc_web_over_http1() {
 
 #[tokio::test]
 async fn gzipped_grpc_web_frames_are_read() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     let body = frame(1, &gzip(&echo("hi").encode_to_vec()));
     let request = TestRequest::post(ECHO, "application/grpc-web+proto", body).header("grpc-encoding", "gzip");
     let answer = server.send(request).await;
@@ -130,7 +130,7 @@ async fn gzipped_grpc_web_frames_are_read() {
 
 #[tokio::test]
 async fn grpc_replies_have_trailers_and_the_content_type_of_the_request() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     let request = TestRequest::post(ECHO, "application/grpc", frame(0, &[])).http2();
     let answer = server.send(request).await;
     assert_eq!((answer.status, answer.header("content-type")), (200, Some("application/grpc")));
@@ -140,7 +140,7 @@ async fn grpc_replies_have_trailers_and_the_content_type_of_the_request() {
 
 #[tokio::test]
 async fn grpc_over_http1_ends_with_trailers() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     let send = |path: &str, message: Echo| {
         let request = TestRequest::post(path, "application/grpc+proto", frame(0, &message.encode_to_vec()));
         server.send(request.header("te", "trailers"))
@@ -159,7 +159,7 @@ async fn grpc_over_http1_ends_with_trailers() {
 
 #[tokio::test]
 async fn health_is_checked_and_watched() {
-    let server = TestServer::start(Tenancy::Multi).await;
+    let server = TestServer::start(TenancyMode::Multi).await;
     let mut client = HealthClient::new(channel(&server).await);
     let process = || HealthCheckRequest { service: String::new() };
     assert_eq!(client.check(process()).await.unwrap().into_inner().status, 2);
@@ -176,7 +176,7 @@ async fn health_is_checked_and_watched() {
 
 #[tokio::test]
 async fn reflection_lists_services() {
-    let server = TestServer::start(Tenancy::Multi).await;
+    let server = TestServer::start(TenancyMode::Multi).await;
     let mut client = ServerReflectionClient::new(channel(&server).await);
     let list = ServerReflectionRequest {
         message_request: Some(MessageRequest::ListServices(String::new())),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_rpc::{PathPrefix, ServerConfig, Tenancy};
+use flamelake_rpc::{PathPrefix, ServerConfig, TenancyMode};
 use http::Method;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -11,7 +11,7 @@ use crate::support::*;
 
 #[tokio::test]
 async fn plain_routes_answer_and_fail_in_json() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     assert_eq!(server.send(TestRequest::new(Method::GET, "/plain")).await.text(), "fine");
     let error = server.send(TestRequest::new(Method::POST, "/plain/error")).await.error();
     assert_eq!(error, (422, "unknown".to_owned(), "no such format".to_owned()));
@@ -23,7 +23,7 @@ async fn plain_routes_answer_and_fail_in_json() {
 #[tokio::test]
 async fn routes_answer_below_the_prefix_and_without_it() {
     let config = ServerConfig { path_prefix: PathPrefix::parse("/tools/profiles").unwrap(), ..ServerConfig::default() };
-    let server = TestServer::start_with(Tenancy::Single, config).await;
+    let server = TestServer::start_with(TenancyMode::Single, config).await;
     for prefix in ["", "/tools/profiles", "//tools/profiles/"] {
         let plain = TestRequest::new(Method::GET, &format!("{prefix}/plain"));
         assert_eq!(server.send(plain).await.text(), "fine", "{prefix}");
@@ -39,7 +39,7 @@ async fn routes_answer_below_the_prefix_and_without_it() {
 
 #[tokio::test]
 async fn requests_are_measured_by_route() {
-    let server = TestServer::start(Tenancy::Single).await;
+    let server = TestServer::start(TenancyMode::Single).await;
     server.send(TestRequest::json(ECHO, r#"{"text":"hello"}"#)).await;
     server.send(TestRequest::new(Method::GET, "/nowhere/at/all")).await;
     server.send(TestRequest::json(FAIL, r#"{"number":5}"#)).await;
@@ -64,7 +64,7 @@ async fn exchange(stream: &mut TcpStream, request: &str) -> String {
 
 #[tokio::test]
 async fn shutdown_lets_requests_in_flight_finish() {
-    let mut server = TestServer::start(Tenancy::Single).await;
+    let mut server = TestServer::start(TenancyMode::Single).await;
     let mut idle = TcpStream::connect(server.address).await.unwrap();
     let mut busy = TcpStream::connect(server.address).await.unwrap();
     let answer = tokio::spawn(async move { exchange(&mut busy, "GET /plain/slow HTTP/1.1\r\nHost: x\r\n\r\n").await });
@@ -82,7 +82,7 @@ async fn shutdown_lets_requests_in_flight_finish() {
 #[tokio::test]
 async fn requests_that_never_end_are_cut_off() {
     let config = ServerConfig { drain_timeout: Duration::from_millis(50), ..ServerConfig::default() };
-    let mut server = TestServer::start_with(Tenancy::Single, config).await;
+    let mut server = TestServer::start_with(TenancyMode::Single, config).await;
     let mut stuck = TcpStream::connect(server.address).await.unwrap();
     let request =
         format!("POST {HANG} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{{}}");
@@ -97,7 +97,7 @@ async fn requests_that_never_end_are_cut_off() {
 #[tokio::test]
 async fn a_head_that_never_comes_closes_the_connection() {
     let config = ServerConfig { header_read_timeout: Duration::from_millis(50), ..ServerConfig::default() };
-    let server = TestServer::start_with(Tenancy::Single, config).await;
+    let server = TestServer::start_with(TenancyMode::Single, config).await;
     let mut slow = TcpStream::connect(server.address).await.unwrap();
     let answer = exchange(&mut slow, "GET /plain HTTP/1.1\r\nHost").await;
     assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 408"), "{answer}");
@@ -106,7 +106,7 @@ async fn a_head_that_never_comes_closes_the_connection() {
 #[tokio::test]
 async fn connections_above_the_bound_wait() {
     let config = ServerConfig { connections_max: 1, ..ServerConfig::default() };
-    let server = TestServer::start_with(Tenancy::Single, config).await;
+    let server = TestServer::start_with(TenancyMode::Single, config).await;
     let mut first = TcpStream::connect(server.address).await.unwrap();
     first.write_all(b"GET /plain HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
     let mut start = [0; 12];

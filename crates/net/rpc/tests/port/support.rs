@@ -10,10 +10,10 @@ use axum::Router;
 use axum::routing::{get, post};
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::tls::ListenTls;
+use flamelake_rpc::tls::ListenerTlsAcceptor;
 use flamelake_rpc::{
-    HttpError, Idempotent, PortRoutes, Reply, RequestContext, RpcRouter, Server, ServerConfig, ServerMetrics,
-    ServiceHealth, Tenancy,
+    HttpError, MethodIdempotence, PortRoutes, RequestContext, ResponseWithHeaders, RpcRouter, Server, ServerConfig,
+    ServerMetrics, ServiceHealth, TenancyMode,
 };
 use flamelake_runtime::clock::SystemClock;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Version};
@@ -53,23 +53,25 @@ fn echo_service() -> RpcRouter {
     let echo = |_: RequestContext, request: Echo| ready(Ok::<_, StatusError>(request));
     RpcRouter::new()
         .declare_known_methods([(NOT_BUILT, true), (ECHO, true)])
-        .unary(ECHO, Idempotent::Yes, echo)
-        .body_limit(ECHO, 64 << 20)
-        .unary(WRITE, Idempotent::No, echo)
-        .unary(SMALL, Idempotent::No, echo)
-        .unary(WHO, Idempotent::Yes, |context, _: Echo| ready(Ok(who(&context))))
-        .unary_without_tenant(OPEN, Idempotent::Yes, |context, _: Echo| ready(Ok(who(&context))))
-        .unary(FAIL, Idempotent::Yes, |_, request: Echo| ready(Err::<Echo, _>(fail(&request))))
-        .unary(PANIC, Idempotent::Yes, |_, request: Echo| async move {
+        .with_unary_method(ECHO, MethodIdempotence::Yes, echo)
+        .with_body_size_limit(ECHO, 64 << 20)
+        .with_unary_method(WRITE, MethodIdempotence::No, echo)
+        .with_unary_method(SMALL, MethodIdempotence::No, echo)
+        .with_unary_method(WHO, MethodIdempotence::Yes, |context, _: Echo| ready(Ok(who(&context))))
+        .with_unary_method_without_tenant(OPEN, MethodIdempotence::Yes, |context, _: Echo| ready(Ok(who(&context))))
+        .with_unary_method(FAIL, MethodIdempotence::Yes, |_, request: Echo| ready(Err::<Echo, _>(fail(&request))))
+        .with_unary_method(PANIC, MethodIdempotence::Yes, |_, request: Echo| async move {
             assert!(request.text != "panic", "the test asked for it");
             Ok(Echo::default())
         })
-        .unary(HANG, Idempotent::Yes, |_, _: Echo| std::future::pending::<Result<Echo, StatusError>>())
-        .unary_with_headers(HEADERS, Idempotent::Yes, |_, message: Echo| {
-            let headers = HeaderMap::from_iter([(HeaderName::from_static("x-extra"), HeaderValue::from_static("7"))]);
-            ready(Ok(Reply { message, headers }))
+        .with_unary_method(HANG, MethodIdempotence::Yes, |_, _: Echo| {
+            std::future::pending::<Result<Echo, StatusError>>()
         })
-        .body_limit(SMALL, SMALL_BYTES_MAX)
+        .with_unary_method_returning_headers(HEADERS, MethodIdempotence::Yes, |_, message: Echo| {
+            let headers = HeaderMap::from_iter([(HeaderName::from_static("x-extra"), HeaderValue::from_static("7"))]);
+            ready(Ok(ResponseWithHeaders { message, headers }))
+        })
+        .with_body_size_limit(SMALL, SMALL_BYTES_MAX)
 }
 
 fn who(context: &RequestContext) -> Echo {
@@ -80,7 +82,10 @@ fn who(context: &RequestContext) -> Echo {
 
 fn fail(request: &Echo) -> StatusError {
     let number = u8::try_from(request.number).unwrap_or_default();
-    StatusError::new(flamelake_rpc::code::from_grpc_number(number).unwrap_or(ErrorCode::Unknown), request.text.clone())
+    StatusError::new(
+        flamelake_rpc::code::error_code_from_grpc_number(number).unwrap_or(ErrorCode::Unknown),
+        request.text.clone(),
+    )
 }
 
 fn plain_routes() -> Router {
@@ -113,19 +118,19 @@ impl Drop for TestServer {
 }
 
 impl TestServer {
-    pub(crate) async fn start(tenancy: Tenancy) -> Self {
+    pub(crate) async fn start(tenancy: TenancyMode) -> Self {
         Self::start_with(tenancy, ServerConfig::default()).await
     }
 
-    pub(crate) async fn start_with(tenancy: Tenancy, config: ServerConfig) -> Self {
+    pub(crate) async fn start_with(tenancy: TenancyMode, config: ServerConfig) -> Self {
         Self::start_as(tenancy, config, None).await
     }
 
-    pub(crate) async fn start_with_tls(tenancy: Tenancy, tls: Arc<ListenTls>) -> Self {
+    pub(crate) async fn start_with_tls(tenancy: TenancyMode, tls: Arc<ListenerTlsAcceptor>) -> Self {
         Self::start_as(tenancy, ServerConfig::default(), Some(tls)).await
     }
 
-    async fn start_as(tenancy: Tenancy, config: ServerConfig, tls: Option<Arc<ListenTls>>) -> Self {
+    async fn start_as(tenancy: TenancyMode, config: ServerConfig, tls: Option<Arc<ListenerTlsAcceptor>>) -> Self {
         let registry = Registry::new();
         let metrics = ServerMetrics::register(&registry, SystemClock::shared());
         let health = ServiceHealth::new();

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_config::{ConfiguredValues, Section as _};
-use flamelake_rpc::Tenancy;
+use flamelake_config::{ConfigSection as _, ConfiguredValues};
+use flamelake_rpc::TenancyMode;
 use flamelake_rpc::peer::{PeerChannels, PeerConfig};
-use flamelake_rpc::tls::{HttpTlsConfig, ListenTls, ListenTlsFiles, PeerTls, PeerTlsConfig};
+use flamelake_rpc::tls::{HttpTlsConfig, ListenerTlsAcceptor, ListenerTlsFiles, PeerTlsConfig, PeerTlsConnector};
 use flamelake_testkit::certificates::{CertificateFiles, TestCertificateAuthority};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -26,7 +26,11 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-fn listen(own: &CertificateFiles, client_ca: Option<&TestCertificateAuthority>, client_auth: &str) -> Arc<ListenTls> {
+fn listen(
+    own: &CertificateFiles,
+    client_ca: Option<&TestCertificateAuthority>,
+    client_auth: &str,
+) -> Arc<ListenerTlsAcceptor> {
     let config = HttpTlsConfig {
         cert_path: text(&own.certificate),
         key_path: text(&own.key),
@@ -34,7 +38,7 @@ fn listen(own: &CertificateFiles, client_ca: Option<&TestCertificateAuthority>, 
         client_auth: client_auth.into(),
         ..HttpTlsConfig::default()
     };
-    Arc::new(ListenTls::open(ListenTlsFiles::for_public_port(&config).unwrap().unwrap()).unwrap())
+    Arc::new(ListenerTlsAcceptor::open(ListenerTlsFiles::for_public_port(&config).unwrap().unwrap()).unwrap())
 }
 
 async fn connect(
@@ -80,7 +84,8 @@ async fn https_and_http2_are_offered_and_wrong_authorities_refused() {
         return;
     };
     let server =
-        TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue_certificate("port"), None, "none")).await;
+        TestServer::start_with_tls(TenancyMode::Single, listen(&authority.issue_certificate("port"), None, "none"))
+            .await;
     assert!(get(server.address, &authority, None).await.unwrap().ends_with("fine"));
     let stream = connect(server.address, &authority, None, "h2").await.unwrap();
     assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
@@ -102,7 +107,7 @@ async fn certificates_of_clients_are_asked_for_as_configured() {
     let good = authority.issue_certificate("good");
     let bad = other.issue_certificate("bad");
     for (mode, without) in [("request", true), ("require", false)] {
-        let server = TestServer::start_with_tls(Tenancy::Single, listen(&own, Some(&authority), mode)).await;
+        let server = TestServer::start_with_tls(TenancyMode::Single, listen(&own, Some(&authority), mode)).await;
         let comes_in =
             async |own| get(server.address, &authority, own).await.is_ok_and(|answer| answer.ends_with("fine"));
         assert!(comes_in(Some(&good)).await, "{mode}");
@@ -115,7 +120,8 @@ async fn certificates_of_clients_are_asked_for_as_configured() {
 async fn plain_text_is_answered_and_noise_closed() {
     let Some(authority) = TestCertificateAuthority::new("tls port") else { return };
     let server =
-        TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue_certificate("port"), None, "none")).await;
+        TestServer::start_with_tls(TenancyMode::Single, listen(&authority.issue_certificate("port"), None, "none"))
+            .await;
     for (sent, expected) in [
         (&b"GET /plain HTTP/1.1\r\nHost: x\r\n\r\n"[..], "HTTP/1.1 400"),
         (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "HTTP/1.1 400"),
@@ -135,7 +141,8 @@ async fn plain_text_is_answered_and_noise_closed() {
 async fn a_handshake_that_is_never_done_is_cut_off() {
     let Some(authority) = TestCertificateAuthority::new("tls port") else { return };
     let server =
-        TestServer::start_with_tls(Tenancy::Single, listen(&authority.issue_certificate("port"), None, "none")).await;
+        TestServer::start_with_tls(TenancyMode::Single, listen(&authority.issue_certificate("port"), None, "none"))
+            .await;
     for sent in [&b""[..], b"\x16\x03\x01"] {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
         stream.write_all(sent).await.unwrap();
@@ -154,19 +161,22 @@ async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
     };
     let own = first.issue_certificate("port");
     let tls = listen(&own, None, "none");
-    let server = TestServer::start_with_tls(Tenancy::Single, Arc::clone(&tls)).await;
+    let server = TestServer::start_with_tls(TenancyMode::Single, Arc::clone(&tls)).await;
     let early = connect(server.address, &first, None, "http/1.1").await.unwrap();
-    assert!(!tls.reload().unwrap(), "nothing changed");
+    assert!(!tls.reload_and_report_if_changed().unwrap(), "nothing changed");
 
     std::fs::write(&own.certificate, "no certificate").unwrap();
-    assert!(tls.reload().unwrap_err().to_string().contains("contains no certificate"));
+    assert!(tls.reload_and_report_if_changed().unwrap_err().to_string().contains("contains no certificate"));
     let new = second.issue_certificate("port");
     std::fs::copy(&new.certificate, &own.certificate).unwrap();
-    assert!(tls.reload().unwrap_err().to_string().contains("cannot be used for TLS"), "the key is still the old one");
+    assert!(
+        tls.reload_and_report_if_changed().unwrap_err().to_string().contains("cannot be used for TLS"),
+        "the key is still the old one"
+    );
     assert!(get(server.address, &first, None).await.is_ok());
 
     std::fs::copy(&new.key, &own.key).unwrap();
-    assert!(tls.reload().unwrap());
+    assert!(tls.reload_and_report_if_changed().unwrap());
     assert!(get(server.address, &second, None).await.unwrap().ends_with("fine"));
     assert!(get(server.address, &first, None).await.is_err());
     assert!(ask(early).await.unwrap().ends_with("fine"), "an open connection lives on");
@@ -180,7 +190,7 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
         return;
     };
     let tls = listen(&authority.issue_certificate("port"), Some(&authority), "require");
-    let server = TestServer::start_with_tls(Tenancy::Single, tls).await;
+    let server = TestServer::start_with_tls(TenancyMode::Single, tls).await;
     let files = |trusted: &TestCertificateAuthority, own: &CertificateFiles| PeerTlsConfig {
         ca_path: text(&trusted.certificate_path()),
         cert_path: text(&own.certificate),
@@ -188,7 +198,7 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
         ..PeerTlsConfig::default()
     };
     let check = async |config: PeerTlsConfig| {
-        let tls = PeerTls::open(&config).unwrap().map(Arc::new);
+        let tls = PeerTlsConnector::open(&config).unwrap().map(Arc::new);
         let peers = PeerChannels::new(PeerConfig::default()).with_tls(tls);
         let channel = peers.channel(&server.address.to_string()).unwrap();
         HealthClient::new(channel).check(HealthCheckRequest::default()).await.map(drop)
@@ -206,7 +216,7 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
         assert!(flamelake_rpc::peer::was_never_sent(&check(config).await.unwrap_err()));
     }
     assert!(
-        PeerTls::open(&PeerTlsConfig::load(&mut ConfiguredValues::new(PeerTlsConfig::keys())).unwrap())
+        PeerTlsConnector::open(&PeerTlsConfig::load(&mut ConfiguredValues::new(PeerTlsConfig::keys())).unwrap())
             .unwrap()
             .is_none()
     );

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::DeletePredicate;
-use flamelake_catalog::delete_objects::EmptiedBlock;
+use flamelake_catalog::delete_objects::BlockEmptiedByDelete;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
 use futures::future::BoxFuture;
 
 use super::objects::{DeleteFolder, RemovedRows};
 use crate::error::{DeleteError, MergeError};
-use crate::merge::{KeptRows, MergeCounts, MergeJob, MergeOutput, ProfilesBySeries, merge};
+use crate::merge::{KeptRows, MergeCounts, MergeJob, MergeOutput, ProfileIdsBySeries, merge};
 use crate::plan::{BlocksToMerge, MergeTask};
 
 /// The parameters for rewriting one block with a subset of its rows. The rewrite does not change the catalog.
@@ -34,7 +34,7 @@ pub struct BlockRewrite<'a> {
 impl<'a> BlockRewrite<'a> {
     /// Rewrites the block without the rows that match a delete request. Returns the new block, or `None` if no row is left. It also stores
     /// how many rows were removed, for the final report of the request.
-    pub fn apply_delete(
+    pub fn rewrite_without_deleted_rows(
         self,
         delete_id: Ulid,
         predicate: &'a DeletePredicate,
@@ -48,9 +48,9 @@ impl<'a> BlockRewrite<'a> {
     }
 
     /// Rewrites the block with only the listed profiles. Returns `None` if the block has none of them.
-    pub fn keep_only(
+    pub fn rewrite_with_only_profiles(
         self,
-        profiles: &'a ProfilesBySeries,
+        profiles: &'a ProfileIdsBySeries,
     ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, MergeError>> {
         Box::pin(async move { Ok(self.write(KeptRows::Listed(profiles)).await?.0) })
     }
@@ -64,7 +64,7 @@ impl<'a> BlockRewrite<'a> {
     ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), DeleteError> {
         let (rest, counts) = self.write(KeptRows::Undeleted(predicate)).await?;
         if rest.is_none() {
-            folder.put_emptied(&EmptiedBlock::new(self.source, self.result)).await?;
+            folder.put_emptied(&BlockEmptiedByDelete::new(self.source, self.result)).await?;
         }
         let bytes = self.source.bytes.saturating_sub(rest.as_ref().map_or(0, |meta| meta.bytes));
         Ok((rest, RemovedRows::new(self.source, counts.deleted_profiles, counts.deleted_samples, bytes)))

@@ -24,7 +24,7 @@ impl Compactor {
         }
         // First add any stored blocks that the catalog lacks. The delete request applies to the log positions that the catalog records now,
         // so it would otherwise miss the rows of those blocks.
-        let (_, state) = self.deps.catalog.rebuild(tenant).await?;
+        let (_, state) = self.deps.catalog.rebuild_from_stored_blocks(tenant).await?;
         folder.put_or_get(&DeleteCutoff::new(self.now_ms(), state.version, state.last_flushed_segments())).await
     }
 }

@@ -10,8 +10,8 @@ use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_block::meta::Ulid;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
-use flamelake_rpc::{HttpError, Tenancy, large_answers};
-use flamelake_wire::deletes::{DeleteBody, DeleteList, DeleteState};
+use flamelake_rpc::{HttpError, TenancyMode, large_answers};
+use flamelake_wire::deletes::{DeleteProfilesRequestBody, DeleteRequestList, DeleteRequestState};
 use http::{HeaderMap, StatusCode};
 
 use super::request::DeleteRequest;
@@ -26,11 +26,11 @@ const LISTED_MAX: usize = 1000;
 #[derive(Clone)]
 struct Deletes {
     compactor: Arc<Compactor>,
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
 }
 
 /// The delete routes, for the public port of a process that runs a compactor.
-pub fn delete_routes(compactor: Arc<Compactor>, tenancy: Tenancy) -> Router {
+pub fn delete_api_routes(compactor: Arc<Compactor>, tenancy: TenancyMode) -> Router {
     Router::new()
         .route("/api/v1/delete", post(create).get(list))
         .route("/api/v1/delete/{id}", get(show))
@@ -40,7 +40,7 @@ pub fn delete_routes(compactor: Arc<Compactor>, tenancy: Tenancy) -> Router {
 
 impl Deletes {
     fn tenant(&self, headers: &HeaderMap) -> Result<TenantId, StatusError> {
-        Ok(self.tenancy.tenants(headers)?.single_for_write()?.clone())
+        Ok(self.tenancy.tenants(headers)?.single_tenant_for_write()?.clone())
     }
 }
 
@@ -54,21 +54,21 @@ async fn create(State(deletes): State<Deletes>, headers: HeaderMap, body: Body) 
     })?;
     let request = parse(&body)?;
     // Spawn the work, so that it continues if the client disconnects.
-    let work = async move { deletes.compactor.create_delete(&tenant, &request).await };
+    let work = async move { deletes.compactor.create_delete_request(&tenant, &request).await };
     let status = tokio::spawn(work).await.map_err(|_| {
         StatusError::internal(
             "the delete request was interrupted; check with GET /api/v1/delete whether it was accepted",
         )
     })?;
     let status = status.map_err(to_client_error)?;
-    let code = if status.state == DeleteState::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK };
+    let code = if status.state == DeleteRequestState::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK };
     Ok((code, Json(status)).into_response())
 }
 
 async fn list(State(deletes): State<Deletes>, headers: HeaderMap) -> Result<Response, HttpError> {
     let tenant = deletes.tenant(&headers)?;
-    let all = deletes.compactor.list_deletes(&tenant, LISTED_MAX).await.map_err(to_client_error)?;
-    Ok(large_answers::run_blocking(move || Json(DeleteList { deletes: all }).into_response()).await?)
+    let all = deletes.compactor.list_delete_requests(&tenant, LISTED_MAX).await.map_err(to_client_error)?;
+    Ok(large_answers::run_blocking(move || Json(DeleteRequestList { deletes: all }).into_response()).await?)
 }
 
 async fn show(
@@ -82,7 +82,7 @@ async fn show(
             "the id of the delete request is invalid: GET /api/v1/delete lists the existing requests with their ids",
         )
     })?;
-    match deletes.compactor.delete_status(&tenant, id).await.map_err(to_client_error)? {
+    match deletes.compactor.status_of_delete_request(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),
         None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete request with the id {id} exists"))),
     }
@@ -90,7 +90,7 @@ async fn show(
 
 /// Parses and validates the JSON body of a delete request. It never panics, whatever the input.
 pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
-    let DeleteBody { selector, profile_type, start, end } = serde_json::from_slice(body).map_err(|error| {
+    let DeleteProfilesRequestBody { selector, profile_type, start, end } = serde_json::from_slice(body).map_err(|error| {
         StatusError::invalid_argument(format!(
             "invalid body of the delete request: {error}: send {{\"selector\": \"{{service_name=\\\"a\\\"}}\", \"profile_type\": …, \"start\": Unix ms, \"end\": Unix ms}}"
         ))
@@ -100,5 +100,5 @@ pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
 }
 
 fn to_client_error(error: DeleteError) -> StatusError {
-    StatusError::from_coded(&error)
+    StatusError::from_error_with_code(&error)
 }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
-    self, DELETE_FORMAT_VERSION, DeleteCutoff, DeleteUndoRecord, EMPTIED_FILE_PREFIX, EmptiedBlock,
-    REMOVED_FILE_PREFIX, StoredDeleteRequest, UNDONE_FILE, verify_and_decode,
+    self, BlockEmptiedByDelete, DELETE_FORMAT_VERSION, DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, DeleteUndoRecord,
+    EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, verify_and_decode,
 };
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_wire::deletes::{DeleteState, DeleteStatus, Receipt, Remaining};
+use flamelake_wire::deletes::{DataRemainingAfterDeletion, DeleteRequestState, DeleteRequestStatus, DeletionReceipt};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,7 @@ pub(super) struct Rewritten {
     #[serde(default)]
     pub(super) knows_remaining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) remaining: Option<Remaining>,
+    pub(super) remaining: Option<DataRemainingAfterDeletion>,
 }
 
 /// Counts of the rows and bytes that the rewrite of one block removed.
@@ -53,23 +53,28 @@ pub(super) struct RemovedRows {
 }
 
 impl DeleteObject for StoredDeleteRequest {
-    const NAME: &'static str = delete_objects::REQUEST_FILE;
+    const NAME: &'static str = delete_objects::DELETE_REQUEST_FILE_NAME;
 }
 
 impl DeleteObject for DeleteCutoff {
-    const NAME: &'static str = delete_objects::FENCE_FILE;
+    const NAME: &'static str = delete_objects::DELETE_CUTOFF_FILE_NAME;
 }
 
 impl DeleteObject for Rewritten {
-    const NAME: &'static str = delete_objects::REWRITTEN_FILE;
+    const NAME: &'static str = delete_objects::DELETE_REWRITE_FINISHED_FILE_NAME;
 }
 
-impl DeleteObject for Receipt {
-    const NAME: &'static str = delete_objects::RECEIPT_FILE;
+impl DeleteObject for DeletionReceipt {
+    const NAME: &'static str = delete_objects::DELETE_RECEIPT_FILE_NAME;
 }
 
 impl Rewritten {
-    pub(super) fn new(at_ms: i64, version: u64, waiting: BTreeSet<Ulid>, remaining: Option<Remaining>) -> Self {
+    pub(super) fn new(
+        at_ms: i64,
+        version: u64,
+        waiting: BTreeSet<Ulid>,
+        remaining: Option<DataRemainingAfterDeletion>,
+    ) -> Self {
         Self { format: DELETE_FORMAT_VERSION, at_ms, version, waiting, knows_remaining: true, remaining }
     }
 
@@ -78,9 +83,9 @@ impl Rewritten {
         request: &StoredDeleteRequest,
         done_at_ms: i64,
         removed: &[RemovedRows],
-    ) -> Receipt {
+    ) -> DeletionReceipt {
         let sum = |of: fn(&RemovedRows) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
-        Receipt {
+        DeletionReceipt {
             format: DELETE_FORMAT_VERSION,
             id: request.id,
             requested_at_ms: request.at_ms,
@@ -103,7 +108,7 @@ impl Rewritten {
         state
             .blocks
             .values()
-            .filter(|meta| was_not_live(meta) && fence.includes_all_of(&meta.log_ranges))
+            .filter(|meta| was_not_live(meta) && fence.has_only_rows_before_cutoff(&meta.log_ranges))
             .cloned()
             .collect()
     }
@@ -203,20 +208,20 @@ impl DeleteFolder {
     }
 
     pub(super) async fn put_removed(&self, removed: &RemovedRows) -> Result<(), DeleteError> {
-        let key = format!("{}{REMOVED_FILE_PREFIX}{}.json", self.prefix, removed.block);
+        let key = format!("{}{REMOVED_BLOCK_RECORD_PREFIX}{}.json", self.prefix, removed.block);
         let put = self.bucket.put(&key, encode(removed)).await;
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
-    pub(super) async fn put_emptied(&self, emptied: &EmptiedBlock) -> Result<(), DeleteError> {
-        let key = format!("{}{EMPTIED_FILE_PREFIX}{}.json", self.prefix, emptied.block);
+    pub(super) async fn put_emptied(&self, emptied: &BlockEmptiedByDelete) -> Result<(), DeleteError> {
+        let key = format!("{}{EMPTIED_BLOCK_RECORD_PREFIX}{}.json", self.prefix, emptied.block);
         let put = self.bucket.put(&key, encode(emptied)).await;
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
     /// Reads the records of the rows that the delete has removed, one for each rewritten block.
     pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, DeleteError> {
-        let prefix = format!("{}{REMOVED_FILE_PREFIX}", self.prefix);
+        let prefix = format!("{}{REMOVED_BLOCK_RECORD_PREFIX}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.
         let entries = self.bucket.list(&self.prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
@@ -231,18 +236,18 @@ impl DeleteFolder {
         Ok(all)
     }
 
-    pub(super) async fn status(&self) -> Result<Option<DeleteStatus>, DeleteError> {
+    pub(super) async fn status(&self) -> Result<Option<DeleteRequestStatus>, DeleteError> {
         let Some(request) = self.request().await? else { return Ok(None) };
         let fence = self.fence().await?;
         let rewritten = self.rewritten().await?;
-        let receipt = self.get::<Receipt>().await?;
+        let receipt = self.get::<DeletionReceipt>().await?;
         let state = match (&receipt, &rewritten, &fence) {
-            (Some(_), _, _) => DeleteState::Done,
-            (None, Some(_), _) => DeleteState::Purging,
-            (None, None, Some(_)) => DeleteState::Rewriting,
-            (None, None, None) => DeleteState::Accepted,
+            (Some(_), _, _) => DeleteRequestState::Done,
+            (None, Some(_), _) => DeleteRequestState::Purging,
+            (None, None, Some(_)) => DeleteRequestState::Rewriting,
+            (None, None, None) => DeleteRequestState::Accepted,
         };
-        Ok(Some(DeleteStatus {
+        Ok(Some(DeleteRequestStatus {
             id: request.id,
             state,
             selector: request.selector,
@@ -258,7 +263,7 @@ impl DeleteFolder {
                 .and_then(|receipt| receipt.remaining.clone())
                 .or(rewritten.and_then(|rewritten| rewritten.remaining)),
             receipt,
-            undone_at_ms: self.read::<DeleteUndoRecord>(UNDONE_FILE).await?.map(|undone| undone.at_ms),
+            undone_at_ms: self.read::<DeleteUndoRecord>(DELETE_UNDO_RECORD_FILE_NAME).await?.map(|undone| undone.at_ms),
         }))
     }
 

@@ -4,7 +4,7 @@
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::StoredDeleteRequest;
 use flamelake_model::TenantId;
-use flamelake_wire::deletes::Receipt;
+use flamelake_wire::deletes::DeletionReceipt;
 use futures::future::join_all;
 use tracing::info;
 
@@ -44,9 +44,9 @@ impl Compactor {
         }
         let removed = folder.removed().await?;
         let reason = rewritten.remaining.as_ref().map(|remaining| remaining.reason.as_str());
-        let kept: Vec<&str> = reason.into_iter().chain(self.deps.bucket.soft_delete_notice()).collect();
+        let kept: Vec<&str> = reason.into_iter().chain(self.deps.bucket.notice_if_deleted_objects_are_kept()).collect();
         let kept = (!kept.is_empty()).then(|| kept.join(" "));
-        let receipt = Receipt { kept, ..rewritten.to_receipt(request, self.now_ms(), &removed) };
+        let receipt = DeletionReceipt { kept, ..rewritten.to_receipt(request, self.now_ms(), &removed) };
         let receipt = folder.put_or_get(&receipt).await?;
         self.metrics.deletes_total.with_label_values(&["done"]).inc();
         info!(%tenant, delete = %folder.id, profiles = receipt.profiles, samples = receipt.samples, bytes = receipt.bytes, kept = receipt.kept, "delete done");

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use flamelake_block::meta::Ulid;
-use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
+use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
 use flamelake_catalog::delete_objects::DeleteCutoff;
-use flamelake_catalog::{CatalogState, DeletePredicate, SelectorServices};
+use flamelake_catalog::{CatalogState, DeletePredicate, ServiceNamesInSelector};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, TenantId, TimestampMs, TimestampNs, hourly, label_name};
-use flamelake_wire::deletes::{Remaining, WholeHours};
+use flamelake_wire::deletes::{DataRemainingAfterDeletion, DeleteRequestForHourlySums};
 
 use crate::Compactor;
 use crate::error::MergeError;
@@ -46,11 +46,11 @@ impl Compactor {
         state: &CatalogState,
         fence: &DeleteCutoff,
         predicate: &DeletePredicate,
-    ) -> Result<Option<Remaining>, MergeError> {
+    ) -> Result<Option<DataRemainingAfterDeletion>, MergeError> {
         let mut kept = KeptSums::default();
-        let services = SelectorServices::from_selector(&predicate.selector);
+        let services = ServiceNamesInSelector::from_selector(&predicate.selector);
         let sums = Vec::from_iter(
-            state.blocks.values().filter(|meta| meta.is_hourly && fence.includes_any_of(&meta.log_ranges)),
+            state.blocks.values().filter(|meta| meta.is_hourly && fence.has_any_rows_before_cutoff(&meta.log_ranges)),
         );
         for meta in sums {
             let (from, to) = times_of_sums(predicate);
@@ -67,7 +67,8 @@ impl Compactor {
             )
         });
         let reason = kept.describe().into_iter().chain(by_id).reduce(|sums, ids| format!("{sums} {ids}"));
-        Ok(reason.map(|reason| Remaining { reason, whole_hours: kept.whole_hours(&predicate.selector) }))
+        Ok(reason
+            .map(|reason| DataRemainingAfterDeletion { reason, whole_hours: kept.whole_hours(&predicate.selector) }))
     }
 
     async fn read_kept_sums(
@@ -79,17 +80,18 @@ impl Compactor {
     ) -> Result<(), ReadError> {
         let mut reader = BlockReader::open(self.deps.bucket.clone(), tenant, block).await?;
         let admitted = reader.meta().partitions.iter();
-        let admitted =
-            admitted.filter(|part| predicate.selector.may_match_label(label_name::SERVICE_NAME, &part.service_name));
+        let admitted = admitted.filter(|part| {
+            predicate.selector.may_match_series_with_label(label_name::SERVICE_NAME, &part.service_name)
+        });
         let parts = Vec::from_iter(admitted.map(|part| part.part));
-        let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
+        let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
         let (from, to) = times_of_sums(predicate);
         let start = predicate.range.start().0;
         let end = predicate.range.end().0;
-        for run in reader.split_for_read_ahead(&parts, needs)? {
+        for run in reader.group_partitions_for_read_ahead(&parts, needs)? {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {
-                let entries = reader.series(part).await?;
+                let entries = reader.read_partition_series(part).await?;
                 let lost = Vec::from_iter(
                     entries
                         .iter()
@@ -113,7 +115,7 @@ impl Compactor {
                             .insert(entries[at as usize].labels.value_or_empty(label_name::SERVICE_NAME).to_owned());
                     }
                 };
-                reader.profiles(part, &series, from, to, &mut add).await?;
+                reader.read_profile_rows(part, &series, from, to, &mut add).await?;
                 reader.evict_partition(part);
             }
         }
@@ -142,7 +144,7 @@ impl KeptSums {
         ))
     }
 
-    fn whole_hours(&self, asked: &Selector) -> Option<WholeHours> {
+    fn whole_hours(&self, asked: &Selector) -> Option<DeleteRequestForHourlySums> {
         let (start, last) = self.hours?;
         let known = asked.matchers().iter().filter(|matcher| !self.lost_labels.contains(matcher.name()));
         let escape = |name: &String| -> String {
@@ -159,6 +161,6 @@ impl KeptSums {
         let only_sums = Matcher::new(label_name::HOURLY_SUM_WEIGHT, MatchOp::NotEqual, "").ok();
         let added = Selector::from_matchers(services.into_iter().chain(only_sums).collect());
         let selector = Selector::from_matchers(known.cloned().collect()).and(added).to_string();
-        Some(WholeHours { selector, start, end: last + HOUR_MS - 1 })
+        Some(DeleteRequestForHourlySums { selector, start, end: last + HOUR_MS - 1 })
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::DeleteCutoff;
-use flamelake_catalog::{CatalogState, CommitOutcome, DeletePredicate, RemovalReason};
+use flamelake_catalog::{CatalogCommitOutcome, CatalogState, DeletePredicate, RemovalReason};
 use flamelake_model::TenantId;
 use tracing::info;
 
@@ -30,7 +30,9 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
         let list_below_fence = |state: &CatalogState| {
-            Vec::from_iter(state.blocks.values().filter(|meta| fence.includes_any_of(&meta.log_ranges)).cloned())
+            Vec::from_iter(
+                state.blocks.values().filter(|meta| fence.has_any_rows_before_cutoff(&meta.log_ranges)).cloned(),
+            )
         };
         let candidates = list_below_fence(&*self.deps.catalog.load(tenant).await?);
         let leaving =
@@ -92,7 +94,7 @@ impl Compactor {
         block: Ulid,
         predicate: &DeletePredicate,
     ) -> Result<bool, MergeError> {
-        let found = self.deps.catalog.find_matches(tenant, block, &[predicate]).await;
+        let found = self.deps.catalog.check_which_predicates_match_block(tenant, block, &[predicate]).await;
         Ok(found.map_err(|source| MergeError::Read { block, source })?[0])
     }
 
@@ -126,7 +128,7 @@ impl Compactor {
             bucket: &self.deps.bucket,
             tenant,
             source,
-            result: self.deps.catalog.next_block_id_after(state, &[source.ulid]),
+            result: self.deps.catalog.next_block_id_after_replaced_blocks(state, &[source.ulid]),
             is_format_2: state.is_format_2_or_later(),
             rows_bytes_max: self.config.rows_bytes_max(),
         };
@@ -154,14 +156,16 @@ impl Compactor {
             .await?;
         let RemovedRows { block, profiles, samples, bytes, .. } = removed;
         match outcome {
-            CommitOutcome::Committed(_) => {
+            CatalogCommitOutcome::Committed(_) => {
                 for (kind, count) in [("profile", profiles), ("sample", samples)] {
                     self.metrics.deleted_rows_total.with_label_values(&[kind]).inc_by(count);
                 }
                 info!(%tenant, delete = %folder.id, %block, profiles, samples, bytes, "block rewritten");
             }
-            CommitOutcome::AlreadyDone(_) => {}
-            CommitOutcome::Invalid { .. } | CommitOutcome::Rebuild { .. } => self.metrics.lost_races_total.inc(),
+            CatalogCommitOutcome::AlreadyDone(_) => {}
+            CatalogCommitOutcome::Invalid { .. } | CatalogCommitOutcome::Rebuild { .. } => {
+                self.metrics.lost_races_total.inc()
+            }
         }
         Ok(Arc::clone(outcome.state()))
     }

@@ -4,7 +4,7 @@ use flamelake_block::meta::{LogRange, add_checksum_to_json};
 use flamelake_catalog::delete_objects::{DeleteCutoff, verify_and_decode};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
 use flamelake_testkit::fuzz;
-use flamelake_wire::deletes::Receipt;
+use flamelake_wire::deletes::DeletionReceipt;
 
 use super::http::parse;
 use super::objects::Rewritten;
@@ -37,7 +37,7 @@ fn a_delete_matches_rows_by_labels_and_type() {
         DeleteRequest::parse(selector, kind, None, None)
             .unwrap()
             .predicate
-            .deleted_range(&flamelake_catalog::BlockMeta::default(), &labels(cpu))
+            .time_range_to_delete(&flamelake_catalog::BlockMeta::default(), &labels(cpu))
             .is_some()
     };
     assert!(takes("{}", None));
@@ -50,11 +50,11 @@ fn a_delete_matches_rows_by_labels_and_type() {
 fn a_fence_separates_older_from_newer_blocks() {
     let fence = DeleteCutoff::new(0, 1, [("a/1".to_owned(), 10)].into());
     let range = |log: &str, from, to| LogRange::new(log, from, to);
-    assert!(fence.includes_any_of(&[range("a/1", 5, 10)]));
-    assert!(!fence.includes_any_of(&[range("a/1", 10, 12)]));
-    assert!(!fence.includes_any_of(&[range("b/1", 0, 12)]));
-    assert!(fence.includes_any_of(&[range("b/1", 0, 12), range("a/1", 0, 3)]));
-    assert!(fence.includes_any_of(&[]));
+    assert!(fence.has_any_rows_before_cutoff(&[range("a/1", 5, 10)]));
+    assert!(!fence.has_any_rows_before_cutoff(&[range("a/1", 10, 12)]));
+    assert!(!fence.has_any_rows_before_cutoff(&[range("b/1", 0, 12)]));
+    assert!(fence.has_any_rows_before_cutoff(&[range("b/1", 0, 12), range("a/1", 0, 3)]));
+    assert!(fence.has_any_rows_before_cutoff(&[]));
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn fuzz_objects_of_deletes() {
         let _ = (
             verify_and_decode::<DeleteCutoff>(bytes),
             verify_and_decode::<Rewritten>(bytes),
-            verify_and_decode::<Receipt>(bytes),
+            verify_and_decode::<DeletionReceipt>(bytes),
         );
         if let Ok(request) = verify_and_decode::<StoredDeleteRequest>(bytes) {
             let _ = request.predicate();

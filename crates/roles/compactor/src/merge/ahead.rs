@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::{BlockReader, ReadAheadGuard, ReadRequirements, SampleReadMode};
-use flamelake_model::rows::SampleColumns;
-use flamelake_symbols::SymbolDetail;
+use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadAheadGuard, SampleReadMode};
+use flamelake_model::rows::OptionalSampleColumnsToRead;
+use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
 
 use super::Input;
@@ -12,12 +12,12 @@ use crate::error::MergeError;
 
 /// Selects the data to prefetch: the profiles, symbols and samples of each service. Span and trace ids are rare, so they are fetched later
 /// with their rows.
-const NEEDS: ReadRequirements = ReadRequirements {
+const NEEDS: PartitionDataToRead = PartitionDataToRead {
     sums: None,
     profiles: true,
-    symbols: Some(SymbolDetail::Locations),
+    symbols: Some(SymbolDetailLevel::Locations),
     functions: false,
-    samples: Some(SampleReadMode::Each(SampleColumns { spans: false, traces: false })),
+    samples: Some(SampleReadMode::Each(OptionalSampleColumnsToRead { spans: false, traces: false })),
 };
 
 /// Consecutive services that are prefetched together, with their partitions in the source blocks.

@@ -12,7 +12,9 @@ use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, LogRange, TimePeriod
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::shard::Shard;
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, OpenPartition, ShardMetadata, WriteError};
+use flamelake_block::writer::{
+    BlockIdAndOrigin, BlockWriter, FinishedBlock, PartitionBeingWritten, ShardMetadata, WriteError,
+};
 use flamelake_model::TenantId;
 use flamelake_runtime::spawn_blocking;
 
@@ -34,7 +36,7 @@ struct Part {
     shard: Shard,
     period: TimePeriod,
     writer: BlockWriter,
-    open: Option<OpenPartition>,
+    open: Option<PartitionBeingWritten>,
 }
 
 impl ResultBlocks {
@@ -44,7 +46,7 @@ impl ResultBlocks {
         ulids: &[Ulid],
         is_format_2: bool,
     ) -> Result<Self, MergeError> {
-        let shard = sources.first().map_or(Shard::WHOLE, |reader| reader.meta().shard);
+        let shard = sources.first().map_or(Shard::ALL_SERVICES, |reader| reader.meta().shard);
         let is_hourly = sources.iter().any(|reader| reader.meta().is_hourly);
         let periods = TimePeriod::split_timeline_at(&task.cuts);
         let places: Vec<_> =
@@ -60,7 +62,7 @@ impl ResultBlocks {
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
-            let writer = if is_version_2 { writer.with_long_rollups() } else { writer };
+            let writer = if is_version_2 { writer.with_multi_hour_rollups_and_service_sums() } else { writer };
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }
@@ -132,14 +134,14 @@ impl ResultBlocks {
         let mut blocks = Vec::new();
         for Part { ulid, level, shard, period, writer, .. } in self.parts {
             let mut identity =
-                BlockIdentity { ulid, tenant: tenant.clone(), level, log_ranges: Vec::new(), sources: Vec::new() };
+                BlockIdAndOrigin { ulid, tenant: tenant.clone(), level, log_ranges: Vec::new(), sources: Vec::new() };
             for source in sources {
                 if let Some(ranges) = claimed_ranges(source.meta(), period, &periods) {
                     identity.sources.push(source.meta().ulid);
                     identity.log_ranges.extend(ranges);
                 }
             }
-            identity.log_ranges = LogRange::merge_touching(identity.log_ranges);
+            identity.log_ranges = LogRange::merge_adjacent_or_overlapping(identity.log_ranges);
             let shard = self.is_version_2.then_some(ShardMetadata {
                 shard,
                 is_split: periods.len() > 1,

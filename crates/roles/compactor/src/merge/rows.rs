@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use flamelake_block::meta::TimePeriod;
-use flamelake_block::partition::new_used_stack_flags;
+use flamelake_block::partition::all_stacks_marked_unused;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesRows};
 use flamelake_model::{ProfileId, TimestampNs, hourly};
 use flamelake_symbols::SymbolSource;
 
@@ -14,7 +14,7 @@ use super::slices::Slice;
 use super::{Input, MergeCounts, MergedSeries, RowFilter, row_samples};
 use crate::error::MergeError;
 
-const ALL_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
+const ALL_COLUMNS: OptionalSampleColumnsToRead = OptionalSampleColumnsToRead { spans: true, traces: true };
 
 /// Reads the rows of one service from all source blocks, and merges them.
 #[derive(Debug)]
@@ -92,7 +92,7 @@ impl<'a> RowsMerger<'a> {
     ) -> Result<UsedStacks, MergeError> {
         let series = Vec::from_iter(slices.iter().flat_map(|slice| &slice.series));
         let keeps_all = series.iter().all(|one| matches!(one.filter, RowFilter::All));
-        let mut used = UsedStacks { stacks: new_used_stack_flags(symbols), samples: 0 };
+        let mut used = UsedStacks { stacks: all_stacks_marked_unused(symbols), samples: 0 };
         for (at, input) in self.inputs.iter().enumerate() {
             let reader = &self.readers[input.source];
             let wanted = find_in_input(series.iter().copied(), at);
@@ -122,7 +122,7 @@ impl<'a> RowsMerger<'a> {
             // Request all columns, although only the stacks are needed. The block reader does not cache reads of all columns, which saves
             // memory.
             let ids = Vec::from_iter(wanted.keys().copied());
-            let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
+            let read = reader.read_sample_batches(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
             read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
         }
         Ok(used)
@@ -148,7 +148,7 @@ impl<'a> RowsMerger<'a> {
         };
         let from = TimestampNs(period.first_ns);
         let to = TimestampNs(period.last_ns);
-        let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut take).await;
+        let read = reader.read_sample_batches(input.part, &ids, from, to, ALL_COLUMNS, &mut take).await;
         read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })
     }
 }
@@ -201,7 +201,7 @@ impl<'a> SeriesBuilder<'a> {
             match outcome(&run[0]) {
                 RowOutcome::Duplicate => counts.duplicates += run.len() as u64,
                 RowOutcome::Deleted => {
-                    let is_hourly = hourly::is_hourly_sum(&rows.labels);
+                    let is_hourly = hourly::is_series_of_hourly_sums(&rows.labels);
                     counts.deleted_profiles +=
                         run.iter().map(|row| hourly::row_to_push_summary(row, is_hourly).pushes).sum::<u64>();
                     counts.deleted_samples +=

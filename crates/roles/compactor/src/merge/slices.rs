@@ -83,7 +83,7 @@ pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Sl
 }
 
 fn whole_series(series: Vec<MergedSeries>) -> Slice {
-    Slice { series, period: TimePeriod::ALWAYS, repeated: HashSet::new() }
+    Slice { series, period: TimePeriod::UNBOUNDED, repeated: HashSet::new() }
 }
 
 /// Groups adjacent series for as long as their rows fit into `bytes_max`. Each group has at least one series.
@@ -121,7 +121,8 @@ async fn split_by_time(
                 bytes: input.row_bytes(row),
             }));
         };
-        let read = reader.profiles(part, &[*number], TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut note).await;
+        let read =
+            reader.read_profile_rows(part, &[*number], TimestampNs(i64::MIN), TimestampNs(i64::MAX), &mut note).await;
         read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
     }
     let repeated = repeated(&entries);
@@ -175,7 +176,7 @@ mod tests {
     #[test]
     fn slices_of_whole_series_are_joined_while_the_writer_has_room() {
         let whole = |samples| whole_series(vec![MergedSeries { samples, ..MergedSeries::default() }]);
-        let piece = || Slice { period: TimePeriod { first_ns: 5, ..TimePeriod::ALWAYS }, ..whole(1) };
+        let piece = || Slice { period: TimePeriod { first_ns: 5, ..TimePeriod::UNBOUNDED }, ..whole(1) };
         let slices = vec![whole(4), whole(6), whole(1), piece(), piece(), whole(1), whole(11), whole(0)];
         let counts = Vec::from_iter(join_slices(slices, 10 * KEPT_SAMPLE_BYTES).iter().map(Vec::len));
         assert_eq!(counts, [2, 1, 1, 1, 1, 1, 1]);

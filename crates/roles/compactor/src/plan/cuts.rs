@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{BlocksToMerge, MergeTask, PlanLimits, RESTING_SHARE, groups, rest_ends_ns};
+use super::{BlocksToMerge, MergePlanLimits, MergeTask, RESTING_SHARE, groups, rest_ends_ns};
 
 /// Maximum number of points in time at which one job divides its rows. With 15 such points, a job writes at most 16 blocks, as many as when
 /// it divides rows by service.
@@ -24,7 +24,7 @@ const PARTS_PER_WINDOW_MAX: i64 = 128;
 /// ended. Such blocks are removed from `blocks`. Also returns the ranges of day numbers that will get new blocks.
 pub(super) fn take_across_days(
     blocks: &mut Vec<&BlockMeta>,
-    limits: &PlanLimits,
+    limits: &MergePlanLimits,
     now_ns: i64,
 ) -> (Vec<MergeTask>, Vec<RangeInclusive<i64>>) {
     let day_ns = limits.windows_ns[1];
@@ -62,7 +62,11 @@ pub(super) fn take_across_days(
 /// A block is divided if it begins in an earlier window, and overlaps another ingester's block there. The two blocks may hold the same
 /// retried profile. Without the division, that duplicate would stay until the whole day is merged. So this applies only to days that have
 /// not ended.
-pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
+pub(super) fn take_across_windows(
+    blocks: &mut Vec<&BlockMeta>,
+    limits: &MergePlanLimits,
+    now_ns: i64,
+) -> Vec<MergeTask> {
     let [window_ns, day_ns] = limits.windows_ns;
     let is_open = |block: &BlockMeta| now_ns < limits.completion_ns(block.min_time_ns.div_euclid(day_ns), day_ns);
     let mut open: Vec<_> =
@@ -88,7 +92,7 @@ pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLim
 /// Plans the tasks for blocks that belong to one finished merge window but are too large for a single merge. Blocks that overlap in time
 /// are divided by time until the parts fit into a merge, and are then merged. Adjacent blocks that do not overlap are merged only
 /// afterwards.
-pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
+pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &MergePlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let merges = |blocks: &[&BlockMeta]| {
         let groups = groups(blocks, limits).into_iter().filter(|group| group.len() > 1);
         groups.map(|blocks| MergeTask::from(BlocksToMerge { level, blocks })).collect::<Vec<_>>()
@@ -123,7 +127,7 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
 
 /// Divides overlapping blocks at the same points in time. The rows between two such points fill about half the size limit of a merge. The
 /// distance between the points is a power of two in nanoseconds, so that the points of a later plan line up with them.
-fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<MergeTask> {
+fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &MergePlanLimits) -> Vec<MergeTask> {
     if bytes_of(chain) <= limits.bytes_max {
         return Vec::new();
     }

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::shard::Shard;
-use flamelake_block::sums::PROFILES_MIN_FOR_SUMS;
+use flamelake_block::sums::PROFILES_MIN_FOR_PRECOMPUTED_SUMS;
 use flamelake_catalog::is_non_final_block_of_flush;
 
-use super::{BlocksToMerge, MergeTask, PlanLimits, cuts, groups, rest_ends_ns, weeks};
+use super::{BlocksToMerge, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns, weeks};
 
 /// Limits how many blocks a job may write when it divides blocks by service. The limit is a power of two: 4 bits allow 16 blocks. With
 /// more, the blocks would be so small that their requests to the bucket would cost more than dividing in two steps.
@@ -38,7 +38,7 @@ struct Window<'a> {
 pub fn plan_sharded_merges<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
-    limits: &PlanLimits,
+    limits: &MergePlanLimits,
     compactor_count: usize,
     now_ns: i64,
 ) -> Vec<MergeTask> {
@@ -86,7 +86,7 @@ pub fn plan_sharded_merges<'a>(
 /// Returns the Unix time in nanoseconds after `now_ns` until which the plan for these blocks stays the same.
 pub(crate) fn next_change_ns<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
-    limits: &PlanLimits,
+    limits: &MergePlanLimits,
     now_ns: i64,
 ) -> i64 {
     let changes = |block: &BlockMeta| {
@@ -104,16 +104,16 @@ pub(crate) fn next_change_ns<'a>(
 
 /// Whether a block should be rewritten to add the precomputed sums that speed up queries. The result is false until all processes can read
 /// block format 3. An older release would drop the flag `has_sums` from the catalog, so the block would be rewritten again and again.
-fn lacks_sums(block: &BlockMeta, limits: &PlanLimits) -> bool {
-    let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN_FOR_SUMS)
-        || block.profile_count() > PROFILES_MIN_FOR_SUMS / 4 * block.service_count().max(4) as u64;
+fn lacks_sums(block: &BlockMeta, limits: &MergePlanLimits) -> bool {
+    let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN_FOR_PRECOMPUTED_SUMS)
+        || block.profile_count() > PROFILES_MIN_FOR_PRECOMPUTED_SUMS / 4 * block.service_count().max(4) as u64;
     limits.may_cut && !block.has_sums && is_worth
 }
 
 fn windows<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     level: u32,
-    limits: &PlanLimits,
+    limits: &MergePlanLimits,
     now_ns: i64,
 ) -> impl Iterator<Item = Window<'a>> {
     let window_ns = limits.windows_ns[level as usize - 1];
@@ -128,13 +128,13 @@ fn windows<'a>(
 }
 
 impl Window<'_> {
-    fn tasks(&self, limits: &PlanLimits, compactors: usize, now_ns: i64) -> Vec<MergeTask> {
+    fn tasks(&self, limits: &MergePlanLimits, compactors: usize, now_ns: i64) -> Vec<MergeTask> {
         let bits = self.bits(limits);
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
             // Spread the tasks: consecutive time windows, and consecutive shards (subsets of the tenant's services), go to different
             // compactors.
-            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
+            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.prefix_value() as usize);
             let task = |blocks, split_bits, lane| MergeTask {
                 split_bits,
                 lane,
@@ -167,7 +167,7 @@ impl Window<'_> {
 
     /// Groups blocks into the jobs that divide them by service. The blocks belong to one shard, a subset of the tenant's services that has
     /// grown too large. Until the time window has ended, a last group with fewer than `blocks_max` blocks waits for more.
-    fn splits(&self, blocks: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
+    fn splits(&self, blocks: &[&BlockMeta], limits: &MergePlanLimits) -> Vec<Vec<Ulid>> {
         let mut groups = groups(blocks, limits);
         groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
         // A block that exceeds the size limit of a job gets a job of its own. That is safe, because a job that divides blocks by service
@@ -178,7 +178,7 @@ impl Window<'_> {
 
     /// Groups blocks into merge jobs. The blocks belong to one shard, a subset of the tenant's services that is small enough already. Until
     /// the time window has ended, only newly flushed blocks are merged, and only in full groups of `blocks_max`.
-    fn merges(&self, blocks: &[&BlockMeta], limits: &PlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
+    fn merges(&self, blocks: &[&BlockMeta], limits: &MergePlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
         let is_ready = |block: &&BlockMeta| match self.is_complete {
             true => rest_ends_ns(block, limits).is_none_or(|end_ns| end_ns <= now_ns),
             false => block.level == 0,
@@ -190,7 +190,7 @@ impl Window<'_> {
 
     /// Returns the number of hash bits by which the services of this time window are divided into subsets (shards). For example, 3 bits
     /// give 8 shards. Shards are never joined, so the number never decreases.
-    fn bits(&self, limits: &PlanLimits) -> u8 {
+    fn bits(&self, limits: &MergePlanLimits) -> u8 {
         // Returns how often `size` must be halved. That is 0 if it is within `max`. Otherwise the target is only a part of `max`, so that
         // the resulting blocks have room to grow. For example, a `share` of 4 aims at a quarter of `max`.
         let needed = |size: u64, max: u64, share: u64| match size > max {

@@ -6,7 +6,7 @@ use super::*;
 
 const HOUR: i64 = 3_600_000_000_000;
 
-const LIMITS: PlanLimits = PlanLimits {
+const LIMITS: MergePlanLimits = MergePlanLimits {
     may_cut: false,
     retention_ns: None,
     windows_ns: [2 * HOUR, 24 * HOUR],
@@ -72,7 +72,7 @@ fn the_budget_limits_the_partitions_of_a_job() {
     let partitions = vec![serde_json::from_str(partition).unwrap(); 1000];
     let blocks = [1, 2, 3, 4].map(|id| BlockMeta { partitions: partitions.clone(), ..block(id, 0, 0, 1, 1) });
     let sizes = |bytes_max| {
-        let jobs = plan_merges(&blocks, &BTreeSet::new(), &PlanLimits { bytes_max, ..LIMITS }, 9 * HOUR);
+        let jobs = plan_merges(&blocks, &BTreeSet::new(), &MergePlanLimits { bytes_max, ..LIMITS }, 9 * HOUR);
         jobs.iter().map(|job| job.blocks.len()).collect::<Vec<_>>()
     };
     assert_eq!(sizes(4 << 20), [4]);

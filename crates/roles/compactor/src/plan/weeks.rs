@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{BlocksToMerge, MergeTask, PlanLimits, cuts, groups, rest_ends_ns};
+use super::{BlocksToMerge, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns};
 
 const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
@@ -23,7 +23,7 @@ const PROFILES_MAX: u64 = 500_000;
 
 /// Returns the tasks that merge the blocks of seven days into one block per week. The caller must drop such a task if another task uses one
 /// of its blocks. Also removes existing week blocks from `blocks`, unless they are due to be divided into days again.
-pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<MergeTask> {
+pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &MergePlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let mut weeks = BTreeMap::<i64, BTreeMap<_, Vec<&BlockMeta>>>::new();
     for block in blocks.iter() {
         weeks.entry(week_of(block.max_time_ns, limits)).or_default().entry(block.shard).or_default().push(block);
@@ -55,9 +55,10 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
                 None => now_ns.saturating_add(days_ns(STAY_DAYS_MIN, limits)) < cut_ns(week, limits),
             };
             let job = BlocksToMerge { level: LEVEL, blocks: own.iter().map(|block| block.ulid).collect() };
-            tasks.extend(
-                is_due.then(|| MergeTask { lane: week.unsigned_abs() as usize + shard.index() as usize, ..job.into() }),
-            );
+            tasks.extend(is_due.then(|| MergeTask {
+                lane: week.unsigned_abs() as usize + shard.prefix_value() as usize,
+                ..job.into()
+            }));
         }
     }
     tasks
@@ -65,24 +66,24 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
 
 /// Returns the Unix time in nanoseconds at which the block is due to be merged with the rest of its week. If the block already covers a
 /// week, returns the time at which it is due to be divided into days.
-pub(super) fn change_ns(block: &BlockMeta, limits: &PlanLimits) -> i64 {
+pub(super) fn change_ns(block: &BlockMeta, limits: &MergePlanLimits) -> i64 {
     let week = week_of(block.max_time_ns, limits);
     if block.level < LEVEL { merge_ns(week, limits) } else { cut_ns(week, limits) }
 }
 
-fn days_ns(days: i64, limits: &PlanLimits) -> i64 {
+fn days_ns(days: i64, limits: &MergePlanLimits) -> i64 {
     limits.windows_ns[1].saturating_mul(days)
 }
 
-fn week_of(time_ns: i64, limits: &PlanLimits) -> i64 {
+fn week_of(time_ns: i64, limits: &MergePlanLimits) -> i64 {
     time_ns.div_euclid(days_ns(DAYS, limits))
 }
 
-fn merge_ns(week: i64, limits: &PlanLimits) -> i64 {
+fn merge_ns(week: i64, limits: &MergePlanLimits) -> i64 {
     limits.completion_ns(week, days_ns(DAYS, limits)).saturating_add(days_ns(MARGIN_DAYS, limits))
 }
 
-fn cut_ns(week: i64, limits: &PlanLimits) -> i64 {
+fn cut_ns(week: i64, limits: &MergePlanLimits) -> i64 {
     limits
         .retention_ns
         .map_or(i64::MAX, |retention_ns| days_ns(week * DAYS - MARGIN_DAYS, limits).saturating_add(retention_ns))

@@ -13,14 +13,14 @@ async fn cut(world: &World) -> bool {
     let state = world.state().await;
     let cuts = [-5, 20, 40, 70].map(|second| (START_MS + second * 1000) * 1_000_000).to_vec();
     let task = MergeTask { cuts, ..BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() }.into() };
-    world.compactor.run_merge_task(&world.tenant, &state, &task).await.is_ok()
+    world.compactor.try_commit_merge_task(&world.tenant, &state, &task).await.is_ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lost() {
     let world = world_with_blocks(&blocks("a_cut_changes_no_answer", 2)).await;
     let before = world.some_answers().await;
-    world.faults.inject_for_keys(StorageOperation::Put, "block.json", 1, 1, StorageFault::Fail);
+    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Put, "block.json", 1, 1, StorageFault::Fail);
     assert!(!cut(&world).await);
     world.lose_catalog().await;
     assert_eq!(world.some_answers().await, before);
@@ -46,8 +46,8 @@ async fn a_delete_that_empties_one_period_spares_the_others() {
     assert!(cut(&world).await);
     let request = DeleteRequest::parse("{}", None, None, Some(TimestampMs(START_MS + 25_000))).unwrap();
     for world in [&whole, &world] {
-        let id = world.compactor.create_delete(&world.tenant, &request).await.unwrap().id;
-        world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
+        let id = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap().id;
+        world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
         world.lose_catalog().await;
         finish(world, id).await;
     }

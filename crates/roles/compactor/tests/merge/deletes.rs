@@ -9,7 +9,7 @@ use flamelake_compactor::DeleteRequest;
 use flamelake_model::{TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
-use flamelake_wire::deletes::{DeleteState, DeleteStatus};
+use flamelake_wire::deletes::{DeleteRequestState, DeleteRequestStatus};
 use rand::rngs::StdRng;
 
 use crate::check;
@@ -45,15 +45,15 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
 }
 
 /// Advances the delete and sweeps until its receipt exists, and returns the final status.
-pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteStatus {
+pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteRequestStatus {
     for _ in 0..10 {
-        let left = world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
-        let status = world.compactor.delete_status(&world.tenant, id).await.unwrap().unwrap();
-        assert_eq!(left == 0, status.state == DeleteState::Done);
+        let left = world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
+        let status = world.compactor.status_of_delete_request(&world.tenant, id).await.unwrap().unwrap();
+        assert_eq!(left == 0, status.state == DeleteRequestState::Done);
         if left == 0 {
             return status;
         }
-        assert_eq!(status.state, DeleteState::Purging);
+        assert_eq!(status.state, DeleteRequestState::Purging);
         world.sweep_after(LONG).await;
     }
     panic!("the delete is not done after 10 rounds");
@@ -69,8 +69,8 @@ async fn what_is_deleted_was_never_there() {
             world.add(block, 0).await;
         }
         let old: Vec<Ulid> = world.state().await.blocks.keys().copied().collect();
-        let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
-        assert_eq!(status.state, DeleteState::Rewriting);
+        let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
+        assert_eq!(status.state, DeleteRequestState::Rewriting);
         let status = finish(&world, status.id).await;
         check(&world.answers().await, &expected, "after a delete");
         let receipt = status.receipt.unwrap();
@@ -86,7 +86,7 @@ async fn what_is_deleted_was_never_there() {
         }
         assert_eq!(receipt.blocks, rewritten);
         // Merging still works after the delete.
-        world.compactor.compact_tenant(&world.tenant).await.unwrap();
+        world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
         check(&world.answers().await, &expected, "after a merge");
     }
 }
@@ -101,13 +101,13 @@ async fn everything_of_a_tenant_goes_and_nothing_of_others() {
     }
     let before = other.answers().await;
     let all = DeleteRequest::parse("{}", None, None, None).unwrap();
-    let status = world.compactor.create_delete(&world.tenant, &all).await.unwrap();
+    let status = world.compactor.create_delete_request(&world.tenant, &all).await.unwrap();
     finish(&world, status.id).await;
     assert!(world.state().await.blocks.is_empty());
     assert!(world.bucket.list(&format!("tenants/{}/blocks/", world.tenant)).await.unwrap().is_empty());
     check(&other.answers().await, &before, "of the other tenant");
-    assert!(other.compactor.delete_status(&other.tenant, status.id).await.unwrap().is_none());
-    assert!(other.compactor.list_deletes(&other.tenant, 10).await.unwrap().is_empty());
+    assert!(other.compactor.status_of_delete_request(&other.tenant, status.id).await.unwrap().is_none());
+    assert!(other.compactor.list_delete_requests(&other.tenant, 10).await.unwrap().is_empty());
 }
 
 #[tokio::test]
@@ -120,7 +120,7 @@ async fn symbols_that_only_deleted_rows_used_go_too() {
         kept.push(remove_matching_rows(&block, KIND, POD, &range()).0);
         world.add(block, 0).await;
     }
-    let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
+    let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
     finish(&world, status.id).await;
     let fresh = World::new(1 << 30);
     for block in kept.into_iter().filter(|block| !block.is_empty()) {
@@ -149,19 +149,19 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     }
     // Nothing is merged while a delete has no fence.
     world.ingester.is_dead.store(true, Ordering::Relaxed);
-    let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
-    assert_eq!(status.state, DeleteState::Accepted);
-    assert_eq!(world.compactor.compact_tenant(&world.tenant).await.unwrap(), 0);
-    assert!(world.compactor.advance_pending_deletes(&world.tenant).await.is_err());
+    let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
+    assert_eq!(status.state, DeleteRequestState::Accepted);
+    assert_eq!(world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap(), 0);
+    assert!(world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.is_err());
     world.ingester.is_dead.store(false, Ordering::Relaxed);
     // Set the fence but fail the rewrite. Then add blocks and merge before the rewrite runs.
-    world.faults.inject_for_keys(StorageOperation::Put, "blocks/", 0, 1, StorageFault::Fail);
-    let _ = world.compactor.advance_pending_deletes(&world.tenant).await;
+    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Put, "blocks/", 0, 1, StorageFault::Fail);
+    let _ = world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await;
     world.faults.clear();
     for _ in 0..2 {
         world.add(random_block(&mut rng), 0).await;
     }
-    world.compactor.compact_tenant(&world.tenant).await.unwrap();
+    world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
     finish(&world, status.id).await;
     // Rebuild the expected state: the first three blocks without the deleted rows, and the other two in full.
     let both = World::new(1 << 30);
@@ -190,18 +190,18 @@ async fn a_failure_at_any_write_of_a_delete_loses_and_doubles_nothing() {
                 for block in blocks {
                     world.add(block, 0).await;
                 }
-                world.faults.inject_for_keys(operation, "", skip, 1, fault.clone());
-                let created = world.compactor.create_delete(&world.tenant, &request()).await;
-                let _ = world.compactor.advance_pending_deletes(&world.tenant).await;
+                world.faults.inject_into_requests_for_matching_keys(operation, "", skip, 1, fault.clone());
+                let created = world.compactor.create_delete_request(&world.tenant, &request()).await;
+                let _ = world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await;
                 world.sweep_after(LONG).await;
-                let _ = world.compactor.advance_pending_deletes(&world.tenant).await;
+                let _ = world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await;
                 world.faults.clear();
-                let accepted = world.compactor.list_deletes(&world.tenant, 10).await.unwrap();
+                let accepted = world.compactor.list_delete_requests(&world.tenant, 10).await.unwrap();
                 // Even if the call failed, the delete may have been accepted.
                 assert!(created.is_err() || accepted.len() == 1, "{when}");
                 let id = match accepted.first() {
                     Some(status) => status.id,
-                    None => world.compactor.create_delete(&world.tenant, &request()).await.unwrap().id,
+                    None => world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap().id,
                 };
                 let status = finish(&world, id).await;
                 check(&world.answers().await, &expected, &when);
@@ -224,9 +224,9 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     }
     // This merge was planned before the delete, and commits after its fence.
     let before = world.state().await;
-    let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
+    let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
     let job = flamelake_compactor::BlocksToMerge { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
-    assert!(world.compactor.run_merge_job(&world.tenant, &before, &job).await.unwrap());
+    assert!(world.compactor.try_merge_into_one_block(&world.tenant, &before, &job).await.unwrap());
     finish(&world, status.id).await;
     check(&world.answers().await, &expected, "after merge and delete");
 }
@@ -252,8 +252,8 @@ async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_o
         world.merge_all().await;
         let request = if deletes_all { DeleteRequest::parse("{}", None, None, None).unwrap() } else { request() };
         let expected = if deletes_all { World::new(1 << 30).answers().await } else { some_left };
-        let id = world.compactor.create_delete(&world.tenant, &request).await.unwrap().id;
-        assert_eq!(world.compactor.advance_pending_deletes(&world.tenant).await.unwrap(), 1);
+        let id = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap().id;
+        assert_eq!(world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap(), 1);
         let covered = world.state().await.covered.clone();
         world.lose_catalog().await;
         if restores {
@@ -284,7 +284,7 @@ async fn old_blocks_that_are_restored_alone_give_back_only_what_was_not_deleted(
     // Merge and sweep first, so that the records of the delete do not mention the old blocks.
     world.merge_all().await;
     world.sweep_after(LONG).await;
-    finish(&world, world.compactor.create_delete(&world.tenant, &request()).await.unwrap().id).await;
+    finish(&world, world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap().id).await;
     for entry in world.bucket.list("tenants/t/blocks/").await.unwrap() {
         world.bucket.delete(&entry.key).await.unwrap();
     }

@@ -50,7 +50,11 @@ async fn any_merges_give_the_same_answers() {
             let blocks: Vec<_> = live.iter().take(count).copied().collect();
             let level = blocks.iter().map(|block| state.blocks[block].level).max().unwrap() + 1;
             assert!(
-                world.compactor.run_merge_job(&world.tenant, &state, &BlocksToMerge { level, blocks }).await.unwrap()
+                world
+                    .compactor
+                    .try_merge_into_one_block(&world.tenant, &state, &BlocksToMerge { level, blocks })
+                    .await
+                    .unwrap()
             );
             assert_eq!(world.state().await.covered, state.covered);
             check(&world.answers().await, &before, "after a merge");
@@ -83,7 +87,13 @@ async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() 
     }
     let before = world.answers().await;
     let state = world.state().await;
-    assert!(world.compactor.run_merge_job(&world.tenant, &state, &BlocksToMerge { level: 1, blocks }).await.unwrap());
+    assert!(
+        world
+            .compactor
+            .try_merge_into_one_block(&world.tenant, &state, &BlocksToMerge { level: 1, blocks })
+            .await
+            .unwrap()
+    );
     let state = world.state().await;
     assert_eq!(Vec::from_iter(state.blocks.values().map(|block| block.partitions.len())), [1]);
     check(&world.answers().await, &before, "after a merge");
@@ -149,12 +159,12 @@ async fn a_failure_at_any_write_loses_and_doubles_nothing() {
                 }
                 let before = world.answers().await;
                 let times = if operation == StorageOperation::Create { 5 } else { 1 };
-                world.faults.inject_for_keys(operation, "", skip, times, fault.clone());
+                world.faults.inject_into_requests_for_matching_keys(operation, "", skip, times, fault.clone());
                 // This may fail, or discover that the commit succeeded after all.
-                let _ = world.compactor.compact_tenant(&world.tenant).await;
+                let _ = world.compactor.compact_tenant_and_count_merges(&world.tenant).await;
                 world.faults.clear();
                 check(&world.answers().await, &before, &format!("{operation:?} {skip} {fault:?}"));
-                world.compactor.compact_tenant(&world.tenant).await.unwrap();
+                world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
                 check(&world.answers().await, &before, &format!("{operation:?} {skip} {fault:?}, then again"));
                 assert_eq!(world.state().await.blocks.len(), 1);
             }
@@ -171,12 +181,16 @@ async fn a_merge_dropped_at_any_write_loses_and_doubles_nothing() {
             world.add(random_block(&mut rng), 0).await;
         }
         let before = world.answers().await;
-        world.faults.inject_for_keys(operation, "", skip, 1, StorageFault::Hang);
+        world.faults.inject_into_requests_for_matching_keys(operation, "", skip, 1, StorageFault::Hang);
         // The paused clock advances only when the merge hangs.
-        let dropped = tokio::time::timeout(Duration::from_secs(1), world.compactor.compact_tenant(&world.tenant)).await;
+        let dropped = tokio::time::timeout(
+            Duration::from_secs(1),
+            world.compactor.compact_tenant_and_count_merges(&world.tenant),
+        )
+        .await;
         assert!(dropped.is_err(), "{operation:?} {skip} hangs");
         check(&world.answers().await, &before, &format!("{operation:?} {skip}"));
-        world.compactor.compact_tenant(&world.tenant).await.unwrap();
+        world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
         check(&world.answers().await, &before, &format!("{operation:?} {skip}, then again"));
         assert_eq!(world.state().await.blocks.len(), 1);
     }
@@ -193,8 +207,8 @@ async fn a_lost_race_deletes_nothing() {
     let old = world.state().await;
     let ids: Vec<_> = old.blocks.keys().copied().collect();
     let job = |blocks: &[flamelake_catalog::Ulid]| BlocksToMerge { level: 1, blocks: blocks.to_vec() };
-    assert!(world.compactor.run_merge_job(&world.tenant, &old, &job(&ids[..2])).await.unwrap());
-    assert!(!world.compactor.run_merge_job(&world.tenant, &old, &job(&ids[1..])).await.unwrap());
+    assert!(world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[..2])).await.unwrap());
+    assert!(!world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[1..])).await.unwrap());
     check(&world.answers().await, &before, "after a merge");
     assert_eq!(world.state().await.blocks.len(), 2);
 }
@@ -210,14 +224,14 @@ async fn a_damaged_block_is_excluded() {
     let key = format!("tenants/{}/blocks/{damaged}/samples.parquet", world.tenant);
     let size = world.bucket.get(&key).await.unwrap().len();
     world.bucket.put(&key, vec![7; size].into()).await.unwrap();
-    world.compactor.compact_all().await;
+    world.compactor.compact_all_owned_tenants().await;
     let state = world.state().await;
     assert_eq!(state.blocks.len(), 2);
     assert_eq!(state.blocks[&damaged].level, 0);
     let status = world.compactor.status();
     assert_eq!(status.excluded.iter().map(|it| &it.block).collect::<Vec<_>>(), [&damaged.to_string()]);
     assert!(status.merges.is_empty() && status.last_merge_round_ms == 0, "the round had a failure");
-    world.compactor.compact_all().await;
+    world.compactor.compact_all_owned_tenants().await;
     assert!(world.compactor.status().last_merge_round_ms > 1_700_000_000_000);
 }
 
@@ -230,7 +244,7 @@ async fn tenants_are_never_mixed() {
         tenant.add(random_block(&mut rng), 0).await;
     }
     let before = (world.answers().await, other.answers().await);
-    world.compactor.compact_all().await;
+    world.compactor.compact_all_owned_tenants().await;
     assert_eq!((world.state().await.blocks.len(), other.state().await.blocks.len()), (1, 1));
     check(&world.answers().await, &before.0, "of the first tenant");
     check(&other.answers().await, &before.1, "of the second tenant");

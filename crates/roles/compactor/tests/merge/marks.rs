@@ -16,8 +16,8 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     let world = World::new(1 << 30);
     let catalog =
         CatalogStore::new(world.bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
-    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_open_log_mark(log));
-    catalog.commit(&world.tenant, Commit::for_open_log_marks(&marks, &[])).await.unwrap();
+    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_unflushed_log_marker(log));
+    catalog.commit(&world.tenant, Commit::for_unflushed_log_markers(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
     world.compactor.clean_up_all_tenants().await;
     assert_eq!(world.state().await.ingesters_with_unflushed_rows(), Some(["forgotten", "one"].into()));
@@ -56,11 +56,15 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
     let id = Ulid::from_parts(1, 1);
     world
         .bucket
-        .put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED_FILE_PREFIX), "{".into())
+        .put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED_BLOCK_RECORD_PREFIX), "{".into())
         .await
         .unwrap();
-    world.catalog.drop_old_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX).await.unwrap();
-    assert_eq!(world.state().await.watermark("gone/A"), 5);
+    world
+        .catalog
+        .forget_flush_positions_of_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .await
+        .unwrap();
+    assert_eq!(world.state().await.last_flushed_segment("gone/A"), 5);
 }
 
 #[tokio::test]
@@ -71,15 +75,20 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
     let folder = delete_objects::deletes_folder(&world.tenant);
     let id = Ulid::from_parts(1000, 1);
     let block = BlockMeta { log_ranges: vec![LogRange::new("gone/A", 0, 5)].into(), ..BlockMeta::default() };
-    let record = add_checksum_to_json(&serde_json::to_vec(&delete_objects::EmptiedBlock::new(&block, id)).unwrap());
+    let record =
+        add_checksum_to_json(&serde_json::to_vec(&delete_objects::BlockEmptiedByDelete::new(&block, id)).unwrap());
     world
         .bucket
-        .put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED_FILE_PREFIX), record.into())
+        .put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED_BLOCK_RECORD_PREFIX), record.into())
         .await
         .unwrap();
     for (expired_ms, watermark) in [(1000, 5), (1001, 0)] {
         let state = world.state().await;
-        world.catalog.drop_old_watermarks(&world.tenant, &state, &["one"].into(), expired_ms).await.unwrap();
-        assert_eq!(world.state().await.watermark("gone/A"), watermark);
+        world
+            .catalog
+            .forget_flush_positions_of_departed_ingesters(&world.tenant, &state, &["one"].into(), expired_ms)
+            .await
+            .unwrap();
+        assert_eq!(world.state().await.last_flushed_segment("gone/A"), watermark);
     }
 }

@@ -9,7 +9,7 @@ use flamelake_config::{Limits, LimitsSource};
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
-use flamelake_wire::deletes::DeleteState;
+use flamelake_wire::deletes::DeleteRequestState;
 
 use crate::world::{World, random_block};
 
@@ -78,9 +78,9 @@ impl Owner {
         for minute in 0..minutes {
             if minute % 15 == 0 {
                 self.compactor.clean_up_all_tenants().await;
-                self.compactor.run_delete_round(true).await;
+                self.compactor.advance_delete_requests(true).await;
             }
-            self.compactor.compact_all().await;
+            self.compactor.compact_all_owned_tenants().await;
             self.world.advance(Duration::from_secs(60));
         }
         let notices = (minutes / 15) as f64 * 5e-6;
@@ -151,7 +151,7 @@ async fn a_grace_period_begins_with_a_shorter_retention_and_again_after_a_longer
     owner.pass(47 * HOUR).await;
     // The first attempt to delete the stored progress of the grace period fails. It must be retried, or a later owner would resume that
     // grace period.
-    owner.world.faults.inject_next(StorageOperation::Delete, 1, StorageFault::Fail);
+    owner.world.faults.inject_into_next_requests(StorageOperation::Delete, 1, StorageFault::Fail);
     owner.shorten_retention(false);
     owner.pass(30).await;
     assert!(owner.world.bucket.list("tenants/t/grace/").await.unwrap().is_empty());
@@ -193,12 +193,21 @@ async fn the_owner_completes_a_delete_that_another_process_has_accepted() {
         owner.pass(2 * DAY).await;
         let world = &owner.world;
         if !has_notice {
-            world.faults.inject_for_keys(StorageOperation::Put, "pending-deletes", 0, 1, StorageFault::Fail);
+            world.faults.inject_into_requests_for_matching_keys(
+                StorageOperation::Put,
+                "pending-deletes",
+                0,
+                1,
+                StorageFault::Fail,
+            );
         }
         let request = DeleteRequest::parse(r#"{service_name=~".+"}"#, None, None, None).unwrap();
-        world.compactor.create_delete(&world.tenant, &request).await.unwrap();
+        world.compactor.create_delete_request(&world.tenant, &request).await.unwrap();
         owner.pass(minutes).await;
-        assert_eq!(world.compactor.list_deletes(&world.tenant, 1).await.unwrap()[0].state, DeleteState::Done);
+        assert_eq!(
+            world.compactor.list_delete_requests(&world.tenant, 1).await.unwrap()[0].state,
+            DeleteRequestState::Done
+        );
         assert!(files(world).await.is_empty() && world.bucket.list("pending-deletes/").await.unwrap().is_empty());
     }
 }
@@ -217,7 +226,7 @@ async fn a_backlog_does_not_keep_the_round_from_ending() {
     let switches = Arc::new(Switches::default());
     let compactor = busy.another_compactor(config, Arc::clone(&switches) as _, switches);
     for blocks in [3, 2, 1] {
-        compactor.compact_all().await;
+        compactor.compact_all_owned_tenants().await;
         assert_eq!((busy.state().await.blocks.len(), small.state().await.blocks.len()), (blocks, 1));
     }
 }
@@ -233,7 +242,13 @@ async fn blocks_are_destroyed_together_and_their_descriptions_first() {
     world.merge_all().await;
     world.advance(Duration::from_secs(3 * 3600));
     let all = files(world).await;
-    world.faults.inject_for_keys(StorageOperation::Delete, "block.json", 2, 1, StorageFault::Fail);
+    world.faults.inject_into_requests_for_matching_keys(
+        StorageOperation::Delete,
+        "block.json",
+        2,
+        1,
+        StorageFault::Fail,
+    );
     owner.compactor.clean_up_all_tenants().await;
     let tables = |keys: &[String]| keys.iter().filter(|key| !key.ends_with("block.json")).count();
     assert_eq!(tables(&files(world).await), tables(&all), "no other file may be deleted while a block.json remains");

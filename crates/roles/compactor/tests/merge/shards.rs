@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
 use flamelake_compactor::{
-    BlocksToMerge, Compactor, CompactorConfig, CompactorPosition, DeleteRequest, MergeTask, OwnsAllTenants,
+    BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask, OwnsAllTenants,
     TenantOwnership,
 };
 use flamelake_config::Limits;
@@ -81,7 +81,7 @@ async fn the_format_switches_when_all_members_have_been_new_for_the_delay() {
     {
         format.store(common, Ordering::Relaxed);
         world.advance(minutes * MINUTE);
-        compactor.compact_all().await;
+        compactor.compact_all_owned_tenants().await;
         let state = world.state().await;
         let block = state.blocks.values().next().unwrap();
         assert_eq!(
@@ -100,19 +100,19 @@ async fn shards_give_the_same_answers_and_hold_repeated_pushes_once() {
     let once = world_with_blocks(&blocks).await.some_answers().await;
     let world = world_with_blocks(&blocks).await;
     let compactor = compactor(&world, OwnsAllTenants);
-    compactor.compact_all().await;
+    compactor.compact_all_owned_tenants().await;
     check(&world.some_answers().await, &once, "in shards");
     // The duplicate block arrives after the original has already been split into shards.
     world.add(blocks[0].clone(), 0).await;
     assert_ne!(world.some_answers().await, once);
     world.advance(MINUTE);
-    compactor.compact_tenant(&world.tenant).await.unwrap();
+    compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
     check(&world.some_answers().await, &once, "without the copy");
     let state = world.state().await;
-    assert_eq!(shards(&state), Shard::WHOLE.split(3).collect::<Vec<_>>());
+    assert_eq!(shards(&state), Shard::ALL_SERVICES.split(3).collect::<Vec<_>>());
     assert_eq!(state.blocks.values().map(|meta| meta.partition_count()).sum::<usize>(), SERVICES.len());
 
-    compactor.compact_all().await;
+    compactor.compact_all_owned_tenants().await;
     let list = world.bucket.get("tenants/t/live/blocks.json").await.unwrap();
     let lines = serde_json::Deserializer::from_slice(&list).into_iter::<serde_json::Value>();
     let listed: Vec<String> = lines.map(|line| line.unwrap()["block"].as_str().unwrap().to_owned()).collect();
@@ -128,8 +128,8 @@ impl TenantOwnership for OneOfThree {
         self.0 == 0
     }
 
-    fn seat(&self) -> Option<CompactorPosition> {
-        Some(CompactorPosition { index: self.0, count: 3 })
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
+        Some(CompactorIndexAndCount { index: self.0, count: 3 })
     }
 }
 
@@ -143,7 +143,7 @@ async fn compactors_share_a_tenant_and_take_over_from_one_that_is_stuck() {
         for _ in 0..30 {
             for (index, compactor) in compactors.iter().enumerate().take(working) {
                 let version = world.state().await.version;
-                compactor.compact_all().await;
+                compactor.compact_all_owned_tenants().await;
                 has_merged.extend((world.state().await.version > version).then_some(index));
             }
             // Hours of simulated time are needed only when a compactor is stuck and its jobs must be taken over.
@@ -164,7 +164,7 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
         let world = world_with_blocks(&blocks).await;
         let state = world.state().await;
         let before = world.some_answers().await;
-        world.faults.inject_for_keys(
+        world.faults.inject_into_requests_for_matching_keys(
             operation,
             "",
             skip,
@@ -172,7 +172,7 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
             StorageFault::Fail,
         );
         assert!(
-            world.compactor.run_merge_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
+            world.compactor.try_commit_merge_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
             "{operation:?} {skip}"
         );
         world.faults.clear();
@@ -197,11 +197,11 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
     world.upgrade().await;
     let state = world.state().await;
     let before = world.answers().await;
-    assert!(world.compactor.run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
+    assert!(world.compactor.try_commit_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
     for when in ["beside their source", "alone"] {
         world.lose_catalog().await;
         let repaired = world.state().await;
-        assert_eq!((repaired.format, shards(&repaired)), (2, Shard::WHOLE.split(2).collect()), "{when}");
+        assert_eq!((repaired.format, shards(&repaired)), (2, Shard::ALL_SERVICES.split(2).collect()), "{when}");
         assert_eq!((&repaired.covered, &repaired.lost), (&state.covered, &state.lost));
         check(&world.answers().await, &before, when);
         expect_no_garbage(&world).await;
@@ -217,18 +217,18 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
     for (splits_before, splits_after) in [(false, false), (true, false), (false, true)] {
         let world = world_with_blocks(&blocks).await;
         let old = world.state().await;
-        let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
+        let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
         if splits_before {
-            assert!(world.compactor.run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert!(world.compactor.try_commit_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
         }
-        world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
+        world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
         if splits_after {
-            assert!(!world.compactor.run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert!(!world.compactor.try_commit_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
         }
         world.lose_catalog().await;
         world.advance(LONG);
         // After the repair, the shards of the late split can be live for a moment. The delete finds them through their source blocks.
-        world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
+        world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
         check(&world.some_answers().await, &expected, "without the catalog");
         finish(&world, status.id).await;
         expect_no_garbage(&world).await;
@@ -240,13 +240,13 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
 async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     let world = world_with_blocks(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
-    assert!(world.compactor.run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
+    assert!(world.compactor.try_commit_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
     let first = Shard::new(1, 0).unwrap();
     let second = Shard::new(1, 1).unwrap();
     let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::for_service(name))).collect();
     let request = DeleteRequest::parse(&format!("{{service_name=~{:?}}}", names.join("|")), None, None, None).unwrap();
-    let status = world.compactor.create_delete(&world.tenant, &request).await.unwrap();
-    world.compactor.advance_pending_deletes(&world.tenant).await.unwrap();
+    let status = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap();
+    world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
     world.lose_catalog().await;
     assert_eq!(shards(&*world.state().await), [second], "the sources still have files, and do not come back");
     finish(&world, status.id).await;

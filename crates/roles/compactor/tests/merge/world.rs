@@ -6,28 +6,28 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SingleIngester};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, StandaloneIngester};
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
-use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome};
+use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_catalog::{CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit};
 use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants, TenantOwnership};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult, SampleFilter,
-    Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult,
+    ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{GlobalTopK, TopKOutcome, TopKRequest};
+use flamelake_model::top_k::{HeaviestNodesOfAllServers, HeaviestNodesRequest, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use object_store::memory::InMemory;
 use prometheus::Registry;
 use rand::Rng;
@@ -151,16 +151,16 @@ impl World {
         let bucket = Bucket::from_store(
             Arc::new(store),
             RetryPolicy::single_attempt(),
-            BucketDeps::new(SystemClock::shared(), &registry),
+            BucketClockAndMetricsRegistry::new(SystemClock::shared(), &registry),
         )
-        .with_soft_delete();
+        .mark_as_keeping_deleted_objects();
         let config = CompactorConfig { memory_bytes_max: ByteSize(memory_bytes_max), ..CompactorConfig::default() };
         let catalog = Arc::new(catalog(&bucket, &clock));
         let deps = CompactorDeps {
             bucket: bucket.clone(),
             catalog: Arc::clone(&catalog),
             ownership: Arc::new(OwnsAllTenants),
-            ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
+            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
                 name: "one".to_owned(),
                 api: Arc::clone(&ingester) as _,
             })),
@@ -217,7 +217,7 @@ impl World {
             bucket: self.bucket.clone(),
             catalog: Arc::new(catalog),
             ownership,
-            ingesters: Arc::new(SingleIngester::<dyn IngesterAdminApi>(ingester)),
+            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ingester)),
             limits,
             clock: Arc::new(self.clock.clone()),
             registry: Registry::new(),
@@ -267,7 +267,7 @@ impl World {
 
     /// Uploads a block of these rows without committing it. The block covers the ten log positions after `from`.
     pub(crate) async fn upload(&self, rows: &[Rows], level: u32, from: u64) -> BlockMeta {
-        let identity = BlockIdentity {
+        let identity = BlockIdAndOrigin {
             ulid: self.catalog.next_block_id(&*self.state().await),
             tenant: self.tenant.clone(),
             level,
@@ -284,7 +284,7 @@ impl World {
 
     /// Moves the tenant's catalog to format 2.
     pub(crate) async fn upgrade(&self) {
-        self.catalog.upgrade_to_format_2(&self.tenant).await.unwrap();
+        self.catalog.upgrade_catalog_to_format_2(&self.tenant).await.unwrap();
     }
 
     /// Commits a block of these rows, which covers the next ten log rows.
@@ -296,7 +296,7 @@ impl World {
         let commit =
             Commit { add: vec![Arc::new(meta)], covered: BTreeMap::from([(log, (from, to))]), ..Commit::default() };
         let outcome = catalog.commit(&self.tenant, commit).await.unwrap();
-        assert!(matches!(outcome, CommitOutcome::Committed(_)), "{outcome:?}");
+        assert!(matches!(outcome, CatalogCommitOutcome::Committed(_)), "{outcome:?}");
     }
 
     /// The number of GET requests that the bucket has served.
@@ -320,7 +320,7 @@ impl World {
         let state = self.state().await;
         let level = state.blocks.values().map(|block| block.level).max().unwrap() + 1;
         let job = BlocksToMerge { level, blocks: state.blocks.keys().copied().collect() };
-        assert!(self.compactor.run_merge_job(&self.tenant, &state, &job).await.unwrap());
+        assert!(self.compactor.try_merge_into_one_block(&self.tenant, &state, &job).await.unwrap());
         assert_eq!(self.state().await.blocks.len(), 1);
     }
 
@@ -396,14 +396,14 @@ fn random_profiles(service: &str, rng: &mut StdRng) -> Vec<Profile> {
 fn partition(rows: &Rows) -> PartitionRows {
     let stacks = rows.profiles.iter().flat_map(|profile| &profile.samples).map(|(stack, _, _)| stack.as_str());
     let distinct: std::collections::BTreeSet<&str> = stacks.collect();
-    let mut frame = FrameBuilder::cpu(rows.service).start_series(&[]);
+    let mut frame = ProfileFrameBuilder::cpu(rows.service).start_series(&[]);
     for stack in &distinct {
-        frame = frame.stack(stack, &[1]);
+        frame = frame.add_sample(stack, &[1]);
     }
     let frame = frame.build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
-    table.intern_frame(&frame, &mut ids);
+    table.intern_symbols_of_profile(&frame, &mut ids);
     let stack_names = |stack: u32| {
         let locations = frame.stack(stack).iter().rev();
         let lines = locations.flat_map(|at| frame.location_lines(&frame.locations[*at as usize]).iter().rev());
@@ -441,12 +441,12 @@ fn partition(rows: &Rows) -> PartitionRows {
 fn queries() -> Vec<PartialQuery> {
     // Label queries use the whole time range. They select a series by the times of its first and last profile, so in a narrower range a
     // merge could change their answer.
-    let everything = || Selection {
+    let everything = || ProfileSelectionCriteria {
         profile_type: None,
         selector: Selector::parse("{}").unwrap(),
         range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + 60_000)).unwrap(),
     };
-    let selection = |kind: Option<&str>, selector: &str| Selection {
+    let selection = |kind: Option<&str>, selector: &str| ProfileSelectionCriteria {
         profile_type: kind.map(|kind| ProfileType::parse(kind).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(TimestampMs(START_MS + 5_000), TimestampMs(START_MS + 55_000)).unwrap(),
@@ -469,7 +469,7 @@ fn queries() -> Vec<PartialQuery> {
             all.push(PartialQuery::TreeSet {
                 selection: selection(),
                 filter: filter.clone(),
-                demand: TopKRequest::default(),
+                demand: HeaviestNodesRequest::default(),
             });
             all.push(PartialQuery::FunctionSums {
                 selection: selection(),
@@ -509,8 +509,9 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &TopKRequest::default());
-            let TopKOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
+            let verdict =
+                HeaviestNodesOfAllServers::find([result.into_tree_set().unwrap()], 3, &HeaviestNodesRequest::default());
+            let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             vec![format!("{:?}", top_k.view().nodes())]
         }
         PartialResult::Pprof(bytes) => pprof_text(&bytes),

@@ -80,7 +80,7 @@ fn a_refusal_names_the_label_with_the_most_values() {
          most values is request (7)"
     );
     let refused = harness.admit(&series("c", "pod", 0..1)).unwrap_err();
-    assert_eq!(refused.reason(), Some(DiscardReason::ServiceLimit));
+    assert_eq!(refused.discard_reason(), Some(DiscardReason::ServiceLimit));
     assert!(
         refused
             .to_string()

@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 
-use flamelake_analysis::moment::parse_moment_ns;
-use flamelake_formats::{AppName, Format, IngestQueryParams, declared_format, is_average_aggregation};
+use flamelake_analysis::moment::parse_time_to_unix_ns;
+use flamelake_formats::{
+    AppName, IngestQueryParams, ProfileFileFormat, format_declared_by_request, is_average_aggregation,
+};
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
@@ -13,7 +15,7 @@ pub(crate) fn parse(
     query: &str,
     content_type: &str,
     now_ns: i64,
-) -> Result<(IngestQueryParams, Option<Format>), String> {
+) -> Result<(IngestQueryParams, Option<ProfileFileFormat>), String> {
     let mut values: HashMap<String, String> = HashMap::new();
     for (key, value) in form_urlencoded::parse(query.as_bytes()) {
         values.entry(key.into_owned()).or_insert_with(|| value.into_owned());
@@ -23,7 +25,7 @@ pub(crate) fn parse(
     let time_param = |key: &str| if is_now { "" } else { get(key) };
     // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
     let time = |key: &str| {
-        Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_moment_ns(text, now_ns))
+        Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_time_to_unix_ns(text, now_ns))
     };
     let from_ns = time("from").unwrap_or(now_ns);
     // Give the profile a duration only if both `from` and `until` are valid. A guessed duration would give a wrong rate.
@@ -37,7 +39,7 @@ pub(crate) fn parse(
         sample_rate: sample_rate(get("sampleRate")),
         spy: Some(get("spyName")).filter(|spy| !spy.is_empty()).unwrap_or("unknown").to_owned(),
     };
-    Ok((source, declared_format(get("format"), content_type)))
+    Ok((source, format_declared_by_request(get("format"), content_type)))
 }
 
 /// Whether the client declares that its values are averaged over time instead of added up.
@@ -98,10 +100,10 @@ mod tests {
     fn formats() {
         let format = |query: &str, content_type| parse(query, content_type, 7).unwrap().1;
         assert_eq!(format("name=a&format=nope", ""), None);
-        assert_eq!(format("name=a", "binary/octet-stream+tree"), Some(Format::Tree));
-        assert_eq!(format("name=a&format=pprof", "multipart/form-data; boundary=x"), Some(Format::Pprof));
+        assert_eq!(format("name=a", "binary/octet-stream+tree"), Some(ProfileFileFormat::Tree));
+        assert_eq!(format("name=a&format=pprof", "multipart/form-data; boundary=x"), Some(ProfileFileFormat::Pprof));
         assert_eq!(format("name=a", "multipart/form-data; boundary=x"), None);
-        assert_eq!(format("name=a&format=groups", ""), Some(Format::Folded));
+        assert_eq!(format("name=a&format=groups", ""), Some(ProfileFileFormat::Folded));
     }
 
     #[test]

@@ -16,7 +16,7 @@ fn with(more: &[(&str, &str)]) -> LabelPairs {
 #[track_caller]
 fn refused(labels: &[(String, String)], reason: DiscardReason, text: &str) {
     let error = check(labels, LIMITS).unwrap_err();
-    assert_eq!(error.reason(), Some(reason));
+    assert_eq!(error.discard_reason(), Some(reason));
     assert_eq!(error.to_string(), text);
 }
 
@@ -38,7 +38,7 @@ fn thirty_labels_pass_and_one_more_fails() {
 #[test]
 fn zero_labels_allowed_is_not_unlimited() {
     let none = LabelLimits { names_max: 0, ..LIMITS };
-    assert_eq!(check(&own(&BASE), none).unwrap_err().reason(), Some(DiscardReason::MaxLabelNamesPerSeries));
+    assert_eq!(check(&own(&BASE), none).unwrap_err().discard_reason(), Some(DiscardReason::MaxLabelNamesPerSeries));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn value_length() {
 #[test]
 fn an_empty_name() {
     let labels = with(&[("", "v")]);
-    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(DiscardReason::InvalidLabels));
+    assert_eq!(check(&labels, LIMITS).unwrap_err().discard_reason(), Some(DiscardReason::InvalidLabels));
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn the_first_bad_label_in_sort_order_decides() {
     let long = "v".repeat(2049);
     let long_name = "b".repeat(1025);
     let labels = with(&[("a", &long), (&long_name, "v")]);
-    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(DiscardReason::LabelValueTooLong));
+    assert_eq!(check(&labels, LIMITS).unwrap_err().discard_reason(), Some(DiscardReason::LabelValueTooLong));
     let labels = with(&[("a", "1"), ("a", "1"), ("b", &long)]);
-    assert_eq!(check(&labels, LIMITS).unwrap_err().reason(), Some(DiscardReason::DuplicateLabelNames));
+    assert_eq!(check(&labels, LIMITS).unwrap_err().discard_reason(), Some(DiscardReason::DuplicateLabelNames));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn names_are_made_as_prometheus_of_old_wants_them() {
     assert_eq!(sanitized(&[("a", "1")]).unwrap(), format!("0 {base} a=1 service_name=s"));
     assert_eq!(sanitized(&[("k8s.pod.name", "1")]).unwrap(), format!("1 {base} k8s_pod_name=1 service_name=s"));
     assert_eq!(sanitized(&[("a.b", "1"), ("a_b", "1")]).unwrap(), format!("1 {base} a_b=1 service_name=s"));
-    let reason = |more: &[(&str, &str)]| sanitized(more).unwrap_err().reason();
+    let reason = |more: &[(&str, &str)]| sanitized(more).unwrap_err().discard_reason();
     assert_eq!(reason(&[("a.b", "1"), ("a_b", "2")]), Some(DiscardReason::DuplicateLabelNames));
     for bad in ["ä", "a b", "0a", "a-b"] {
         assert_eq!(reason(&[(bad, "1")]), Some(DiscardReason::InvalidLabels), "{bad}");

@@ -25,7 +25,7 @@ fn profile(samples: &[Sample]) -> Vec<u8> {
     samples
         .iter()
         .fold(ProfileBuilder::cpu().time_ns(NOW), |builder, (frames, value, label)| {
-            builder.sample(&stack(frames), &[*value], |extras| {
+            builder.add_sample_with_labels(&stack(frames), &[*value], |extras| {
                 if let Some(label) = label {
                     extras.label("pod", &label.to_string());
                 }

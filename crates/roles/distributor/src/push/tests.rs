@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_api::roles::{AppendFrame, AppendRequest, IngesterAppendApi};
-use flamelake_config::{FromText, Limits};
+use flamelake_config::{ConfigValueType, Limits};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_testkit::profile::gzip;
@@ -184,10 +184,10 @@ async fn gzip_and_plain_are_one() {
 async fn samples_are_split_by_their_labels() {
     let harness = Harness::new();
     let profile = cpu()
-        .sample("main;a", &[1], |s| {
+        .add_sample_with_labels("main;a", &[1], |s| {
             s.label("pod", "x").numeric_label("bytes", 7);
         })
-        .sample("main;b", &[2], |s| {
+        .add_sample_with_labels("main;b", &[2], |s| {
             s.label("service_name", "loses").span(0x0102);
         });
     harness.push_one(profile.gzip()).await.unwrap();
@@ -389,7 +389,7 @@ async fn number_of_samples() {
 #[tokio::test]
 async fn labels_of_a_sample_count_numbers_too() {
     let two = || {
-        let labelled = cpu().sample("a", &[1], |s| {
+        let labelled = cpu().add_sample_with_labels("a", &[1], |s| {
             s.label("k", "v").numeric_label("n", 1);
         });
         labelled.gzip()
@@ -403,7 +403,7 @@ async fn labels_of_a_sample_count_numbers_too() {
 async fn deep_stacks_lose_their_middle() {
     let stack: Vec<String> = (0..1001).map(|depth| format!("f{depth}")).collect();
     let harness = Harness::new();
-    harness.push_one(cpu().stack(&stack.join(";"), &[1]).gzip()).await.unwrap();
+    harness.push_one(cpu().add_sample(&stack.join(";"), &[1]).gzip()).await.unwrap();
     let frame = &harness.frames()[0];
     let names: Vec<&str> = frame
         .stack(0)
@@ -417,8 +417,8 @@ async fn deep_stacks_lose_their_middle() {
 #[tokio::test]
 async fn profiles_that_contradict_themselves_are_malformed() {
     for (what, pprof) in [
-        ("two values, one type", cpu().stack("a", &[1, 2]).gzip()),
-        ("a type twice", ProfileBuilder::new(&[("a", "count"); 2]).stack("a", &[1, 2]).time_ns(NOW).gzip()),
+        ("two values, one type", cpu().add_sample("a", &[1, 2]).gzip()),
+        ("a type twice", ProfileBuilder::new(&[("a", "count"); 2]).add_sample("a", &[1, 2]).time_ns(NOW).gzip()),
         ("no type", ProfileBuilder::new(&[]).time_ns(NOW).gzip()),
     ] {
         let (_, counted) = Harness::new().refused(pprof).await;
@@ -430,7 +430,7 @@ async fn profiles_that_contradict_themselves_are_malformed() {
 async fn labels_are_checked_with_those_of_samples() {
     let labels = [("__name__", "process_cpu"), ("service_name", "s"), ("a", "1")];
     let profile = || {
-        let labelled = cpu().stack("a", &[1]).sample("b", &[1], |s| {
+        let labelled = cpu().add_sample("a", &[1]).add_sample_with_labels("b", &[1], |s| {
             s.label("b", "2").label("span_id", "0102030405060708");
         });
         labelled.gzip()
@@ -567,10 +567,11 @@ fn labels_contain(frame: &ProfileFrame, text: &str) -> bool {
 
 fn sampled(keep_stripped: bool, probability: f64) -> Harness {
     Harness::limited(|limits| {
-        limits.distributor_usage_groups = FromText::from_text("{all: '{}', mine: '{service_name=\"s\"}'}").unwrap();
+        limits.distributor_usage_groups =
+            ConfigValueType::from_text("{all: '{}', mine: '{service_name=\"s\"}'}").unwrap();
         let rule = format!("{{mine: {{probability: {probability}}}}}");
         let text = format!("{{usage_groups: {rule}, keep_stripped_profiles: {keep_stripped}}}");
-        limits.distributor_sampling = FromText::from_text(&text).unwrap();
+        limits.distributor_sampling = ConfigValueType::from_text(&text).unwrap();
     })
 }
 
@@ -599,7 +600,7 @@ async fn sampling_drops_and_counts() {
 #[tokio::test]
 async fn what_sampling_drops_may_leave_its_totals() {
     let harness = sampled(true, 0.0);
-    let profile = cpu().sample("main;a", &[3], |s| {
+    let profile = cpu().add_sample_with_labels("main;a", &[3], |s| {
         s.label("pod", "x");
     });
     harness.push_one(profile.folded_stacks("main;b 4\nmain;c 5").gzip()).await.unwrap();
@@ -630,7 +631,9 @@ async fn what_sampling_keeps_says_so() {
 /// Checks that every `Push` request in the golden data gets its recorded status. The end-to-end tests check what is stored.
 #[tokio::test]
 async fn golden_pushes_get_their_status() {
-    let Some(shared) = flamelake_testkit::shared_dir("golden_pushes_get_their_status") else { return };
+    let Some(shared) = flamelake_testkit::shared_test_data_dir_or_skip("golden_pushes_get_their_status") else {
+        return;
+    };
     let harness = Harness::limited(|limits| {
         limits.reject_older_than = Duration::ZERO;
         limits.retention_period = Duration::ZERO;
@@ -664,7 +667,7 @@ async fn golden_pushes_get_their_status() {
 
 #[tokio::test]
 async fn profiles_of_the_corpus_pass() {
-    let Some(shared) = flamelake_testkit::shared_dir("profiles_of_the_corpus_pass") else { return };
+    let Some(shared) = flamelake_testkit::shared_test_data_dir_or_skip("profiles_of_the_corpus_pass") else { return };
     let harness = Harness::limited(|limits| {
         limits.reject_older_than = Duration::ZERO;
         limits.retention_period = Duration::ZERO;

@@ -2,7 +2,7 @@
 
 use flamelake_api::roles::{AppendFrame, AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes};
 use flamelake_config::ByteSize;
-use flamelake_testkit::{FakeClock, FrameBuilder};
+use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use parking_lot::Mutex;
 
 use super::*;
@@ -76,25 +76,30 @@ impl IngestersForPushes for ThreeIngesters {
     }
 }
 
-fn three(plans: [&[Fault]; 3]) -> (RoutedIngesters, [Arc<FakeIngester>; 3]) {
+fn three(plans: [&[Fault]; 3]) -> (IngesterRouter, [Arc<FakeIngester>; 3]) {
     let fakes = plans.map(|plan| Arc::new(FakeIngester { plan: Mutex::new(plan.to_vec()), ..FakeIngester::default() }));
-    let deps = RouteDeps {
+    let deps = IngesterRouterDeps {
         members: Arc::new(ThreeIngesters(fakes.clone())),
         clock: FakeClock::default().to_shared_clock(),
         distributors: DistributorCount::single(),
         registry: Registry::new(),
     };
     let config = DistributorConfig { service_rate_per_shard: ByteSize(1 << 20), ..DistributorConfig::default() };
-    (RoutedIngesters::new(&config, deps), fakes)
+    (IngesterRouter::new(&config, deps), fakes)
 }
 
 fn frame(service: &str, number: u128) -> Bytes {
     let mut bytes = Vec::new();
-    FrameBuilder::cpu(service).id_from_number(number).start_series(&[]).stack("main", &[1]).build().encode(&mut bytes);
+    ProfileFrameBuilder::cpu(service)
+        .id_from_number(number)
+        .start_series(&[])
+        .add_sample("main", &[1])
+        .build()
+        .encode(&mut bytes);
     bytes.into()
 }
 
-async fn push(routed: &RoutedIngesters, frames: &[Bytes]) -> Vec<Outcome> {
+async fn push(routed: &IngesterRouter, frames: &[Bytes]) -> Vec<Outcome> {
     let tenant = TenantId::parse("t").unwrap();
     routed.append(AppendRequest::new(tenant, frames.to_vec())).await.unwrap()
 }

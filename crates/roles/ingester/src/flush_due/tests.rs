@@ -6,7 +6,7 @@ use flamelake_config::ByteSize;
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::{FakeClock, FrameBuilder};
+use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use futures::FutureExt as _;
 use prometheus::Registry;
 
@@ -58,8 +58,9 @@ impl World {
         let mut frames = Vec::new();
         for service in 0..services {
             self.pushes += 1;
-            let frame =
-                FrameBuilder::cpu(&format!("s{service}")).folded_stacks("main;work 1").id_from_number(self.pushes);
+            let frame = ProfileFrameBuilder::cpu(&format!("s{service}"))
+                .folded_stacks("main;work 1")
+                .id_from_number(self.pushes);
             let mut bytes = Vec::new();
             frame.time_ns(1).build().encode(&mut bytes);
             frames.push(bytes.into());

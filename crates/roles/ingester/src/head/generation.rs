@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, empty_profile, label_name};
-use flamelake_pprof::frame::{ProfileFrame, SampleGroup};
+use flamelake_pprof::frame::{ProfileFrame, SampleRangeWithEqualLabels};
 use flamelake_pprof::{series_fingerprint, series_labels};
 use flamelake_symbols::{SymbolSnapshot, SymbolTable};
 use hashbrown::HashMap;
@@ -53,14 +53,14 @@ impl PartitionSymbols {
     }
 
     pub(crate) fn native_build_ids(&self) -> Vec<Arc<str>> {
-        self.table.lock().native_build_ids().map(Arc::from).collect()
+        self.table.lock().build_ids_of_unsymbolised_binaries().map(Arc::from).collect()
     }
 
     /// Adds the stacks of a profile to the symbol table, unless they are already in it. Then updates the memory that is counted for the
     /// table.
     fn intern(&self, frame: &ProfileFrame, stacks: &mut Vec<u32>) {
         let mut table = self.table.lock();
-        table.intern_frame(frame, stacks);
+        table.intern_symbols_of_profile(frame, stacks);
         let bytes = TABLE_BYTES + table.memory_bytes() as u64;
         self.account.resize(self.counted_bytes.swap(bytes, Ordering::Relaxed), bytes);
     }
@@ -167,7 +167,7 @@ impl PartitionHead {
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
-                || empty_profile::to_empty_series_labels(&series_labels(frame, &shared, column)),
+                || empty_profile::labels_for_series_of_empty_profiles(&series_labels(frame, &shared, column)),
                 growth,
             );
             *growth += self.series[at as usize].append(seq, &scratch.new) as u64;
@@ -196,7 +196,7 @@ impl PartitionHead {
 
 impl AppendBuffers {
     /// Sorts a group of samples that have the same labels, by their stack ids in the service's symbol table.
-    fn order_samples(&mut self, frame: &ProfileFrame, group: &SampleGroup) {
+    fn order_samples(&mut self, frame: &ProfileFrame, group: &SampleRangeWithEqualLabels) {
         self.order.clear();
         let samples = group.samples_start..group.samples_end;
         let stack = |sample: u32| self.stacks[frame.sample_stacks[sample as usize] as usize];

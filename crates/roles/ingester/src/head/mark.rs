@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use flamelake_catalog::OpenLogMark;
+use flamelake_catalog::UnflushedLogMarker;
 use parking_lot::Mutex;
 
 /// Tracks this ingester's marks for one tenant. A mark is the catalog entry that directs the tenant's queries to this ingester.
@@ -21,7 +21,7 @@ pub(crate) struct TenantMark {
 pub(crate) struct MarkState {
     /// The catalog entry that currently directs the tenant's queries to this ingester. Pushes to the write-ahead log that it names need no
     /// new entry. `None` if there is no such entry, or if this process has begun to close it.
-    pub(crate) current: Option<OpenLogMark>,
+    pub(crate) current: Option<UnflushedLogMarker>,
     /// The number of pushes in progress.
     pub(crate) pushes: usize,
     pub(crate) pushed_at: Option<Duration>,
@@ -29,7 +29,7 @@ pub(crate) struct MarkState {
     /// the catalog has no marks that this process may close.
     pub(crate) review_at: Option<Duration>,
     /// The entries in the tenant's catalog that direct queries to other ingesters, as last read.
-    pub(crate) other_marks: BTreeSet<OpenLogMark>,
+    pub(crate) other_marks: BTreeSet<UnflushedLogMarker>,
     /// When this process last found that the tenant's pushes had moved to or from another ingester.
     pub(crate) moved_at: Option<Duration>,
 }

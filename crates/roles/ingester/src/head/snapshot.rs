@@ -4,11 +4,11 @@
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
-use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
-use flamelake_symbols::SymbolDetail;
+use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
 use hashbrown::HashMap;
 
@@ -26,7 +26,7 @@ struct SnapshotPartition {
     /// Rows up to this log segment are read from blocks, so they are skipped here. 0 = no rows are skipped.
     above: u64,
     series: Vec<SeriesHead>,
-    entries: OnceLock<Arc<[SeriesEntry]>>,
+    entries: OnceLock<Arc<[SeriesLabelsAndTimeRange]>>,
     symbols: Arc<PartitionSymbols>,
 }
 
@@ -96,7 +96,7 @@ impl HeadSnapshot {
         Self { partitions: Vec::new() }
     }
 
-    fn partition(&self, part: u32) -> Result<&SnapshotPartition, SourceError> {
+    fn partition(&self, part: u32) -> Result<&SnapshotPartition, ProfileSourceError> {
         self.partitions.get(part as usize).ok_or_else(|| StatusError::internal("internal error: the query refers to a partition that is not in the ingester's memory; please report this").into())
     }
 }
@@ -111,7 +111,7 @@ impl ProfileSource for HeadSnapshot {
         self.partitions.iter().map(|partition| partition.info.clone()).collect()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         let partition = self.partition(part)?;
         Ok(Arc::clone(partition.entries.get_or_init(|| partition.series.iter().map(entry).collect())))
     }
@@ -123,7 +123,7 @@ impl ProfileSource for HeadSnapshot {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         self.partition(part)?.runs(series, from, to, |series, chunk, run| sink(series, &chunk.profiles[run]));
         Ok(())
     }
@@ -134,9 +134,9 @@ impl ProfileSource for HeadSnapshot {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let partition = self.partition(part)?;
         let mut unpacked = UnpackBuffers::default();
         let mut since_pause = 0;
@@ -146,7 +146,7 @@ impl ProfileSource for HeadSnapshot {
                 since_pause += batch.stacks.len();
                 sink(batch);
             });
-            if since_pause >= STEPS_BETWEEN_PAUSES {
+            if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
                 yield_to_other_tasks().await;
                 since_pause = 0;
             }
@@ -154,13 +154,17 @@ impl ProfileSource for HeadSnapshot {
         Ok(())
     }
 
-    async fn symbols(&self, part: u32, _detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(
+        &self,
+        part: u32,
+        _detail: SymbolDetailLevel,
+    ) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         Ok(Arc::new(self.partition(part)?.symbols.snapshot()))
     }
 }
 
-fn entry(series: &SeriesHead) -> SeriesEntry {
-    SeriesEntry {
+fn entry(series: &SeriesHead) -> SeriesLabelsAndTimeRange {
+    SeriesLabelsAndTimeRange {
         labels: series.labels.clone(),
         min_time: TimestampNs(series.min_time_ns),
         max_time: TimestampNs(series.max_time_ns),
@@ -213,7 +217,7 @@ fn batch<'a>(
     series: u32,
     chunk: &'a Chunk,
     run: std::ops::Range<usize>,
-    columns: SampleColumns,
+    columns: OptionalSampleColumnsToRead,
     UnpackBuffers { rows, stacks, values }: &'a mut UnpackBuffers,
 ) -> SampleBatch<'a> {
     stacks.clear();

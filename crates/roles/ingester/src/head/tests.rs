@@ -7,7 +7,7 @@ use std::time::Duration;
 use flamelake_model::{TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::ProfileSource;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 
 use super::generation::AppendBuffers;
 use super::memory::MemoryAccount;
@@ -23,7 +23,12 @@ fn head() -> (Head, Arc<TenantHead>) {
 }
 
 fn frame(service: &str, number: u128) -> ProfileFrame {
-    FrameBuilder::cpu(service).id_from_number(number).time_ns(1).start_series(&[]).stack("main;work", &[1]).build()
+    ProfileFrameBuilder::cpu(service)
+        .id_from_number(number)
+        .time_ns(1)
+        .start_series(&[])
+        .add_sample("main;work", &[1])
+        .build()
 }
 
 fn apply(head: &Head, tenant: &TenantHead, seq: u64, frames: &[ProfileFrame]) {
@@ -108,7 +113,7 @@ fn a_service_that_never_pauses_releases_its_old_symbols_when_memory_is_short() {
         &head,
         &tenant,
         2,
-        &[FrameBuilder::cpu("api").folded_stacks(&stacks.join("\n")).id_from_number(1).time_ns(1).build()],
+        &[ProfileFrameBuilder::cpu("api").folded_stacks(&stacks.join("\n")).id_from_number(1).time_ns(1).build()],
     );
     let before = tenant.symbol_account.bytes();
     for seq in [3, 4] {

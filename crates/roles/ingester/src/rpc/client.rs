@@ -1,14 +1,14 @@
 //! The gRPC client of the ingester.
 
 use async_trait::async_trait;
-use flamelake_api::AnswerAssembler;
+use flamelake_api::QueryAnswerChunkAssembler;
 use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_client::IngesterServiceClient;
 use flamelake_api::flamelake::query::v1::AnswerChunk;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
-use flamelake_model::query::PartialAnswer;
+use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_rpc::code::from_grpc_number;
+use flamelake_rpc::code::error_code_from_grpc_number;
 use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, PeerChannels};
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -37,17 +37,18 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.limit_complete_tree_bytes(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.lower_size_limit_for_complete_trees(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
     }
 
-    async fn assemble(&self, request: &IngesterQuery, answer: Answer) -> Result<PartialAnswer, StatusError> {
+    async fn assemble(&self, request: &IngesterQuery, answer: Answer) -> Result<PartialResultWithStats, StatusError> {
         let mut pieces = answer.map_err(|status| self.error(&status))?.into_inner();
-        let mut assembler = AnswerAssembler::new(&request.query, self.peers.config().message_bytes_max.as_usize());
+        let mut assembler =
+            QueryAnswerChunkAssembler::new(&request.query, self.peers.config().message_bytes_max.as_usize());
         let mut charge = MemoryReservation::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
-            assembler.push(piece)?;
-            charge.set(assembler.decoded_bytes_estimate()).await;
+            assembler.add_chunk(piece)?;
+            charge.resize_to_bytes(assembler.decoded_bytes_estimate()).await;
         }
         large_answers::run_inline_if_small(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
     }
@@ -61,7 +62,7 @@ fn outcome(outcome: v1::Outcome) -> Result<(), StatusError> {
     if outcome.code == 0 {
         return Ok(());
     }
-    let code = u8::try_from(outcome.code).ok().and_then(from_grpc_number).unwrap_or(ErrorCode::Unknown);
+    let code = u8::try_from(outcome.code).ok().and_then(error_code_from_grpc_number).unwrap_or(ErrorCode::Unknown);
     Err(StatusError::new(code, outcome.message))
 }
 
@@ -95,13 +96,13 @@ impl IngesterAppendApi for RemoteIngester {
 
 #[async_trait]
 impl IngesterQueryApi for RemoteIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let request = self.limit(request);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), self.peers.config().query_timeout);
         self.assemble(&request, self.client()?.query(message).await).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let request = self.limit(request);
         let message = v1::QueryForRequest { ingester: missing.to_owned(), query: Some((&request).into()) };
         let message = peer::build_peer_request(message, self.peers.config().query_timeout);

@@ -7,7 +7,7 @@ use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_server::{IngesterService, IngesterServiceServer};
 use flamelake_api::flamelake::query::v1::AnswerChunk;
 use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
-use flamelake_api::{answer_chunks, parse_tenant_id};
+use flamelake_api::{encode_answer_as_chunks, parse_tenant_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
@@ -16,11 +16,11 @@ use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 
 /// Serves the gRPC methods of an ingester in this process.
-pub struct IngesterRpc {
+pub struct IngesterRpcHandler {
     ingester: Arc<dyn IngesterApi>,
 }
 
-impl std::fmt::Debug for IngesterRpc {
+impl std::fmt::Debug for IngesterRpcHandler {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("IngesterRpcHandler")
     }
@@ -28,11 +28,11 @@ impl std::fmt::Debug for IngesterRpc {
 
 /// Builds the ingester's gRPC service for `flamelake_rpc::PortRoutes::with_grpc_service`. It refuses messages larger than
 /// `message_bytes_max`.
-pub fn ingester_service(
+pub fn ingester_grpc_service(
     ingester: Arc<dyn IngesterApi>,
     message_bytes_max: usize,
-) -> IngesterServiceServer<IngesterRpc> {
-    IngesterServiceServer::new(IngesterRpc { ingester }).max_decoding_message_size(message_bytes_max)
+) -> IngesterServiceServer<IngesterRpcHandler> {
+    IngesterServiceServer::new(IngesterRpcHandler { ingester }).max_decoding_message_size(message_bytes_max)
 }
 
 fn outcome(outcome: Result<(), StatusError>) -> v1::Outcome {
@@ -47,9 +47,9 @@ fn parse_tenant(text: &str) -> Result<TenantId, Status> {
 }
 
 #[tonic::async_trait]
-impl IngesterService for IngesterRpc {
+impl IngesterService for IngesterRpcHandler {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
-        let (request, timeout) = peer::accept_peer_request(request)?;
+        let (request, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         let request = AppendRequest::new(parse_tenant(&request.tenant)?, request.frames);
         let outcomes = peer::with_deadline(timeout, self.ingester.append(request)).await?;
         Ok(Response::new(v1::AppendResponse { outcomes: outcomes.into_iter().map(outcome).collect() }))
@@ -58,34 +58,36 @@ impl IngesterService for IngesterRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (request, timeout) = peer::accept_peer_request(request)?;
+        let (request, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
         let chunks =
-            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || encode_answer_as_chunks(answer))
+                .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
     type QueryForStream = Self::QueryStream;
 
     async fn query_for(&self, request: Request<v1::QueryForRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (v1::QueryForRequest { ingester, query }, timeout) = peer::accept_peer_request(request)?;
+        let (v1::QueryForRequest { ingester, query }, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         let request = IngesterQuery::try_from(query.unwrap_or_default()).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
         let chunks =
-            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || answer_chunks(answer)).await;
+            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || encode_answer_as_chunks(answer))
+                .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
     async fn flush(&self, request: Request<v1::FlushRequest>) -> Result<Response<v1::FlushResponse>, Status> {
-        let (request, timeout) = peer::accept_peer_request(request)?;
+        let (request, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         let tenant = if request.tenant.is_empty() { None } else { Some(parse_tenant(&request.tenant)?) };
         peer::with_deadline(timeout, self.ingester.flush(tenant)).await?;
         Ok(Response::new(v1::FlushResponse {}))
     }
 
     async fn purge_log(&self, request: Request<v1::PurgeLogRequest>) -> Result<Response<v1::PurgeLogResponse>, Status> {
-        let (_, timeout) = peer::accept_peer_request(request)?;
+        let (_, timeout) = peer::check_protocol_and_unwrap_request(request)?;
         peer::with_deadline(timeout, self.ingester.purge_log()).await?;
         Ok(Response::new(v1::PurgeLogResponse {}))
     }

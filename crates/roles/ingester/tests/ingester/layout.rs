@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LogWatermark,
+    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    LastLogPositionInBlocks,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
@@ -15,8 +16,8 @@ use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionPoint, FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialQuery, PartialResult,
-    SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery,
+    PartialResult, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -25,7 +26,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::execute;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use flamelake_testkit::{FakeClock, FrameBuilder, seeded_rng};
+use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
 use prometheus::Registry;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -104,8 +105,11 @@ impl World {
     /// Queries the head and all blocks, as a querier would.
     async fn query_all(&self, query: &PartialQuery) -> Vec<PartialResult> {
         let state = self.catalog.load(&tenant()).await.unwrap();
-        let watermarks =
-            state.covered.iter().map(|(log, through)| LogWatermark { log: log.clone(), through: *through }).collect();
+        let watermarks = state
+            .covered
+            .iter()
+            .map(|(log, through)| LastLogPositionInBlocks { log: log.clone(), through: *through })
+            .collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
         let mut parts = vec![self.ingester().query(request).await.unwrap().result];
@@ -132,7 +136,7 @@ fn encode(frame: &ProfileFrame) -> Bytes {
 }
 
 fn random_frame(rng: &mut StdRng, number: u128) -> ProfileFrame {
-    let mut builder = FrameBuilder::cpu(["api", "web"][rng.random_range(0..2)])
+    let mut builder = ProfileFrameBuilder::cpu(["api", "web"][rng.random_range(0..2)])
         .id_from_number(number + 1)
         .time_ns((START_MS + rng.random_range(0..=60_000)) * 1_000_000 + rng.random_range(0..1_000_000))
         .sample_types(&[("samples", "count"), ("cpu", "nanoseconds")]);
@@ -142,7 +146,7 @@ fn random_frame(rng: &mut StdRng, number: u128) -> ProfileFrame {
             let depth = rng.random_range(1..5);
             let stack: Vec<String> = (0..depth).map(|_| format!("f{}", rng.random_range(0..4))).collect();
             let count = rng.random_range(0..5);
-            builder = builder.stack(&stack.join(";"), &[count, count * 10_000_000 + 1]);
+            builder = builder.add_sample(&stack.join(";"), &[count, count * 10_000_000 + 1]);
         }
     }
     builder.build()
@@ -166,8 +170,8 @@ fn expected(frames: &[ProfileFrame]) -> BTreeMap<String, i64> {
     sums
 }
 
-fn selection() -> Selection {
-    Selection {
+fn selection() -> ProfileSelectionCriteria {
+    ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse(TYPE).unwrap()),
         selector: Selector::parse("{}").unwrap(),
         range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + 60_000)).unwrap(),
@@ -213,7 +217,7 @@ async fn check_functions(world: &World, want: &Tree) {
         group_by: Vec::new(),
         step_ms: 60_000,
     });
-    let mut all = FunctionSeries::default();
+    let mut all = FunctionSeriesResult::default();
     for part in world.query_all(&query).await {
         let PartialResult::FunctionSeries(part) = part else { panic!("expected function series") };
         all.merge(part);

@@ -12,9 +12,9 @@ use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, RingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use flamelake_testkit::{FakeClock, FrameBuilder};
+use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use object_store::memory::InMemory;
 use prometheus::Registry;
 
@@ -48,7 +48,11 @@ impl Cluster {
     fn new() -> Self {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+        let bucket = Bucket::from_store(
+            Arc::new(store),
+            RetryPolicy::single_attempt(),
+            BucketClockAndMetricsRegistry::default(),
+        );
         // Small heads are flushed early when a day ends, so the clock starts at 01:00 UTC of the next day.
         let hour_ns = 3_600_000_000_000;
         let morning_ns = (SystemClock::shared().unix_nanos() / (24 * hour_ns) * 24 + 25) * hour_ns;
@@ -102,7 +106,7 @@ impl Cluster {
 
 async fn push(ingester: &Ingester, id: u128) -> Result<(), StatusError> {
     let mut bytes = Vec::new();
-    FrameBuilder::cpu("shop")
+    ProfileFrameBuilder::cpu("shop")
         .folded_stacks("main;work 1")
         .id_from_number(id)
         .time_ns(500_000_000)
@@ -137,7 +141,13 @@ async fn a_mark_is_open_from_the_first_push_until_the_rows_are_in_blocks() {
 async fn no_push_is_acknowledged_without_its_mark() {
     let cluster = Cluster::new();
     let ingester = cluster.start("one", true).await;
-    cluster.faults.inject_for_keys(StorageOperation::Create, "tenants/", 0, usize::MAX, StorageFault::Fail);
+    cluster.faults.inject_into_requests_for_matching_keys(
+        StorageOperation::Create,
+        "tenants/",
+        0,
+        usize::MAX,
+        StorageFault::Fail,
+    );
     assert!(push(&ingester, 1).await.is_err());
     cluster.faults.clear();
     push(&ingester, 1).await.unwrap();

@@ -11,16 +11,20 @@ use flamelake_api::roles::{
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar, RemoteIngester, ingester_service};
+use flamelake_ingester::{
+    Ingester, IngesterConfig, IngesterDeps, NoopRegistrar, RemoteIngester, ingester_grpc_service,
+};
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_model::query::{
+    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
+};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::peer::{PeerChannels, PeerConfig};
-use flamelake_rpc::{PortRoutes, Server, ServerConfig, ServerMetrics, Tenancy};
+use flamelake_rpc::{PortRoutes, Server, ServerConfig, ServerMetrics, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::{FrameBuilder, free_port};
+use flamelake_testkit::{ProfileFrameBuilder, free_port};
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
@@ -47,8 +51,8 @@ async fn serve(ingester: Arc<dyn IngesterApi>) -> SocketAddr {
     let server = Server::bind("127.0.0.1:0", config.clone(), metrics.clone()).await.unwrap();
     let address = server.local_addr();
     let app = PortRoutes::new()
-        .with_grpc_service(ingester_service(ingester, 64 << 20))
-        .build(&config, Tenancy::Single, &metrics)
+        .with_grpc_service(ingester_grpc_service(ingester, 64 << 20))
+        .build(&config, TenancyMode::Single, &metrics)
         .unwrap();
     tokio::spawn(server.run(app, CancellationToken::new()));
     address
@@ -63,7 +67,7 @@ fn tenant() -> TenantId {
 }
 
 fn query_request() -> IngesterQuery {
-    let selection = Selection {
+    let selection = ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
@@ -72,7 +76,7 @@ fn query_request() -> IngesterQuery {
     IngesterQuery { tenant: tenant(), catalog_version: 0, watermarks: Vec::new(), query }
 }
 
-fn tree(answer: &PartialAnswer) -> Vec<u8> {
+fn tree(answer: &PartialResultWithStats) -> Vec<u8> {
     match &answer.result {
         PartialResult::Tree(tree) => tree.encode(),
         other => panic!("{other:?}"),
@@ -84,11 +88,11 @@ async fn a_remote_ingester_is_as_good_as_a_local_one() {
     let folder = tempfile::tempdir().unwrap();
     let local = ingester(&folder).await;
     let remote = remote(serve(Arc::clone(&local) as _).await, PeerConfig::default());
-    let frame = FrameBuilder::cpu("api")
+    let frame = ProfileFrameBuilder::cpu("api")
         .id_from_number(1)
         .time_ns(5)
         .start_series(&[("pod", "a")])
-        .stack("main;work", &[7])
+        .add_sample("main;work", &[7])
         .build();
     let mut bytes = Vec::new();
     frame.encode(&mut bytes);
@@ -146,13 +150,13 @@ impl IngesterAppendApi for HangingIngester {
 
 #[async_trait]
 impl IngesterQueryApi for HangingIngester {
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         let _guard = Guard(Arc::clone(&self.given_up));
         std::future::pending().await
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }

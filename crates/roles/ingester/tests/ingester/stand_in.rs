@@ -5,18 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LogWatermark,
+    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    LastLogPositionInBlocks,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{PartialQuery, PartialResult, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
 
 struct Process {
@@ -56,8 +57,11 @@ impl Process {
 
     async fn push(&self, service: &str) {
         let id = service.bytes().fold(7, |id, byte| id * 31 + u128::from(byte));
-        let frame =
-            FrameBuilder::cpu(service).folded_stacks("main;work 1").id_from_number(id).time_ns(500_000_000).build();
+        let frame = ProfileFrameBuilder::cpu(service)
+            .folded_stacks("main;work 1")
+            .id_from_number(id)
+            .time_ns(500_000_000)
+            .build();
         let mut bytes = Vec::new();
         frame.encode(&mut bytes);
         let request = AppendRequest::new(tenant(), vec![bytes.into()]);
@@ -67,10 +71,10 @@ impl Process {
     /// Plans a query on the current catalog, as a querier would. It lists the services with rows that are not yet in a block.
     async fn plan(&self) -> IngesterQuery {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap();
-        let selection = Selection { profile_type: None, selector: Selector::all(), range };
+        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range };
         let query = PartialQuery::LabelValues { selection, name: "service_name".to_owned() };
         let state = self.catalog.load(&tenant()).await.unwrap();
-        let mark = |(log, through): (&String, &u64)| LogWatermark { log: log.clone(), through: *through };
+        let mark = |(log, through): (&String, &u64)| LastLogPositionInBlocks { log: log.clone(), through: *through };
         let watermarks = state.covered.iter().map(mark).collect();
         IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query }
     }

@@ -3,7 +3,7 @@
 use flamelake_model::StatusError;
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::query::Selection;
+use flamelake_model::query::ProfileSelectionCriteria;
 
 use super::{Checker, SampleFilterInput, parse_type, select, step_ms, unique};
 
@@ -93,7 +93,7 @@ impl Checker<'_> {
             NameInput::Containing(text) => FunctionRegex::containing(text)?,
             NameInput::Regex(text) => FunctionRegex::new(text)?,
         };
-        let selection = Selection { profile_type, ..selection };
+        let selection = ProfileSelectionCriteria { profile_type, ..selection };
         Ok(Some(FunctionSearchQuery { selection, functions, limit: input.limit.max(1) }))
     }
 }

@@ -44,7 +44,7 @@ pub(crate) fn check(
     if start.0 == 0 || end.0 == 0 {
         return Err(StatusError::invalid_argument("missing time range in the query"));
     }
-    let asked = TimeRange::new(start, end).map_err(|error| StatusError::from_coded(&error))?;
+    let asked = TimeRange::new(start, end).map_err(|error| StatusError::from_error_with_code(&error))?;
     RangeCut::check(start.0, end.0, now.0, limits);
     let Some(range) = clamp(asked, now, limits.lookback) else { return Ok(None) };
     check_length(range, limits.length)?;

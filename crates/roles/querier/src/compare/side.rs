@@ -3,20 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::amount::format_rate_or_amount;
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
 use flamelake_analysis::compare::{
-    ApplicationFunctions, ComparedProfileTotals, ComparisonRowKind, ComparisonTable, ProcessCost,
+    ApplicationFunctions, BaselineOrCandidateCosts, ComparisonRowScope, ComparisonTable, ProcessCost,
 };
-use flamelake_analysis::joined_report::join_reports;
-use flamelake_analysis::reading::{Measure, Note, PushPeriod, Reading, Readings};
-use flamelake_analysis::report::{LineRow, Report};
-use flamelake_model::function_series::{FunctionSelector, FunctionValue};
+use flamelake_analysis::joined_report::join_consecutive_reports;
+use flamelake_analysis::reading::{
+    AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, ConsecutivePushes, QueryResultCaveat,
+};
+use flamelake_analysis::report::{AggregatedProfileReport, LineRow};
+use flamelake_model::function_series::{FunctionSelector, SelfOrTotalValue};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, FramePosition, StackFilter};
-use flamelake_model::top_k::TreeSet;
+use flamelake_model::top_k::CallTreeSet;
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
@@ -43,8 +45,8 @@ pub(super) struct SideReader<'a> {
     /// The unit of the stored values.
     pub(super) unit: String,
     /// The rate or average of the selected profiles, or `None` if the selection has no profiles.
-    pub(super) reading: Option<Reading>,
-    pub(super) notes: Vec<Note>,
+    pub(super) reading: Option<AggregatedProfileValue>,
+    pub(super) notes: Vec<QueryResultCaveat>,
     selection: ResolvedSelection<'a>,
     /// The total of the selected profiles, with each time range weighted by its seconds or by its number of profiles. Filters on samples
     /// are not applied to it.
@@ -96,9 +98,10 @@ impl<'a> SideReader<'a> {
         for range in ranges {
             pieces.extend(Box::pin(side.read_range_coverage(range)).await?);
         }
-        let joined = if pieces.len() == 1 { pieces.pop() } else { join_reports(&pieces, FunctionValue::Own, 0) };
-        if let Some(Report { unit, total, notes, .. }) = joined {
-            if total.measure == Measure::Sum {
+        let joined =
+            if pieces.len() == 1 { pieces.pop() } else { join_consecutive_reports(&pieces, SelfOrTotalValue::Own, 0) };
+        if let Some(AggregatedProfileReport { unit, total, notes, .. }) = joined {
+            if total.measure == AggregationMethod::Sum {
                 side.selection.reweigh(|_| 1.0);
                 side.value = total.sum as f64;
             }
@@ -114,7 +117,10 @@ impl<'a> SideReader<'a> {
         Ok(side)
     }
 
-    async fn read_range_coverage(&mut self, range: &FunctionSeriesInput) -> Result<Option<Report>, StatusError> {
+    async fn read_range_coverage(
+        &mut self,
+        range: &FunctionSeriesInput,
+    ) -> Result<Option<AggregatedProfileReport>, StatusError> {
         let querier = self.querier;
         let caller = self.caller;
         let untyped = FunctionSeriesInput { profile_type: ANY_TYPE.to_owned(), ..range.clone() };
@@ -129,9 +135,9 @@ impl<'a> SideReader<'a> {
             ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
-        // The call trees must add up to the total that `join_reports` computes over all time ranges. So weight each range in the same way:
+        // The call trees must add up to the total that `join_consecutive_reports` computes over all time ranges. So weight each range in the same way:
         // by its seconds for a rate, or by its number of profiles for an average.
-        let weight = if total.measure == Measure::Rate { total.seconds } else { total.profiles as f64 };
+        let weight = if total.measure == AggregationMethod::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
         self.selection.append(selection);
         self.value += total.value * weight;
@@ -142,15 +148,15 @@ impl<'a> SideReader<'a> {
         self.is_part = names_ids || self.drops_stacks;
         self.add_processes(&readings, &total);
         let times = (query.selection.range.start().0, query.selection.range.end().0);
-        let mut report = Report::new(vec![id], profile_type.sample_unit, times, total);
+        let mut report = AggregatedProfileReport::new(vec![id], profile_type.sample_unit, times, total);
         report.notes = [readings.notes(), notes].concat();
         Ok(Some(report))
     }
 
-    fn add_processes(&mut self, readings: &Readings, total: &Reading) {
-        let is_rate = total.measure == Measure::Rate;
-        let cost = |period: &PushPeriod| period.sum as f64 * if is_rate { period.weight } else { 1.0 };
-        let level = |period: &PushPeriod| match is_rate {
+    fn add_processes(&mut self, readings: &AggregatedProfileValues, total: &AggregatedProfileValue) {
+        let is_rate = total.measure == AggregationMethod::Rate;
+        let cost = |period: &ConsecutivePushes| period.sum as f64 * if is_rate { period.weight } else { 1.0 };
+        let level = |period: &ConsecutivePushes| match is_rate {
             true => (period.duration_ns > 0).then(|| period.sum as f64 / period.duration_ns as f64),
             false => Some(period.sum as f64 / period.pushes.max(1) as f64),
         };
@@ -177,15 +183,20 @@ impl<'a> SideReader<'a> {
 
     /// Reads the complete call trees of the baseline or the candidate, each with the factor by which its values must be multiplied. Also
     /// returns the total cost and the cost per process, which `read_coverage` has read earlier.
-    pub(super) async fn read_whole(&mut self) -> Result<(ComparedProfileTotals, Vec<(TreeSet, f64)>), StatusError> {
+    pub(super) async fn read_whole(
+        &mut self,
+    ) -> Result<(BaselineOrCandidateCosts, Vec<(CallTreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
-        let mut side =
-            ComparedProfileTotals { reading: self.reading.clone(), processes, ..ComparedProfileTotals::default() };
+        let mut side = BaselineOrCandidateCosts {
+            reading: self.reading.clone(),
+            processes,
+            ..BaselineOrCandidateCosts::default()
+        };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
         // Charge the full size of the trees, because the comparison table needs that memory to merge their call paths.
         self.charge = charge;
-        self.charge.set(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
+        self.charge.resize_to_bytes(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
         if let Some(reading) = side.reading.as_mut().filter(|_| self.is_part && self.value > 0.0) {
             let kept = trees.iter().map(|(trees, weight)| trees.total() as f64 * weight).sum::<f64>() / self.value;
             scale(reading, kept);
@@ -215,7 +226,7 @@ impl<'a> SideReader<'a> {
         });
         let (table, _charge) =
             by_position.table(&FunctionSelector::Regex(FramePosition::regex_for_function(function)?)).await?;
-        let (lines, _) = table.list_line_costs(function, &Reading::default());
+        let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());
         Ok(lines)
     }
 
@@ -223,7 +234,7 @@ impl<'a> SideReader<'a> {
     pub(super) async fn read_slices(
         &mut self,
         table: ComparisonTable,
-        row: ComparisonRowKind,
+        row: ComparisonRowScope,
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
@@ -241,7 +252,7 @@ impl<'a> SideReader<'a> {
     pub(super) async fn read_processes(
         &mut self,
         table: ComparisonTable,
-        row: ComparisonRowKind,
+        row: ComparisonRowScope,
         chosen: BTreeSet<u64>,
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
@@ -263,10 +274,10 @@ impl<'a> SideReader<'a> {
     async fn add_rows(
         &mut self,
         mut table: ComparisonTable,
-        row: ComparisonRowKind,
+        row: ComparisonRowScope,
         rows: &[(ResolvedSelection<'_>, i64)],
     ) -> Result<ComparisonTable, StatusError> {
-        self.charge.set(0).await;
+        self.charge.resize_to_bytes(0).await;
         for some in rows.chunks(if QueryMemoryAccount::current().should_save_memory() { 1 } else { ROWS_AT_ONCE }) {
             let read = try_join_all(some.iter().map(|(selection, _)| selection.tree_sets())).await?;
             let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
@@ -280,10 +291,10 @@ impl<'a> SideReader<'a> {
     }
 }
 
-fn scale(reading: &mut Reading, part: f64) {
+fn scale(reading: &mut AggregatedProfileValue, part: f64) {
     reading.sum = (reading.sum as f64 * part).round() as i64;
     for value in [&mut reading.value, &mut reading.per_process, &mut reading.together] {
         *value *= part;
     }
-    reading.text = format_rate_or_amount(reading.value, &reading.value_unit);
+    reading.text = format_rate_or_amount_with_unit(reading.value, &reading.value_unit);
 }

@@ -3,8 +3,10 @@
 use std::pin::Pin;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi, IngesterSet, IngestersForQueries};
-use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
+use flamelake_api::roles::{
+    ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForQueries,
+};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::clock::Clock;
@@ -47,11 +49,11 @@ struct Fake {
 }
 
 impl Fake {
-    async fn act(&self, behaviour: Behaviour, what: String) -> Result<PartialAnswer, StatusError> {
+    async fn act(&self, behaviour: Behaviour, what: String) -> Result<PartialResultWithStats, StatusError> {
         match behaviour {
             Behaviour::Answer => {
                 let result = PartialResult::Strings(std::iter::once(what).collect());
-                Ok(PartialAnswer { result, stats: QueryStats::default() })
+                Ok(PartialResultWithStats { result, stats: QueryStats::default() })
             }
             Behaviour::Refuse(_) => Err(StatusError::unavailable("connection refused")),
             Behaviour::Hang => std::future::pending().await,
@@ -62,7 +64,7 @@ impl Fake {
 
 #[async_trait]
 impl IngesterQueryApi for Fake {
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let behaviour = *self.own.lock();
         if let Behaviour::Refuse(times) = behaviour {
             *self.own.lock() = if times > 1 { Behaviour::Refuse(times - 1) } else { Behaviour::Answer };
@@ -70,7 +72,7 @@ impl IngesterQueryApi for Fake {
         self.act(behaviour, self.name.to_owned()).await
     }
 
-    async fn query_for(&self, missing: &str, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, missing: &str, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.act(self.for_others, format!("{} for {missing}", self.name)).await
     }
 }
@@ -89,8 +91,8 @@ impl Fakes {
 
 #[async_trait]
 impl IngestersForQueries for Fakes {
-    fn all(&self) -> IngesterSet {
-        IngesterSet {
+    fn all(&self) -> IngesterMembershipSnapshot {
+        IngesterMembershipSnapshot {
             epoch: 1,
             members: self.ingesters.iter().map(Self::member).collect(),
             marking: Default::default(),
@@ -128,11 +130,12 @@ async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String
     let failover =
         FailoverDeadline { ring, epoch: 1, clock: Arc::clone(&clock), until: begun + Duration::from_secs(60) };
     let range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
-    let query = PartialQuery::LabelNames(Selection { profile_type: None, selector: Selector::all(), range });
+    let query =
+        PartialQuery::LabelNames(ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range });
     let tenant = TenantId::parse("t").unwrap();
     let request = IngesterQuery { tenant, catalog_version: 1, watermarks: Vec::new(), query };
     let answer = match failover.query(&member, &request).await {
-        Ok(PartialAnswer { result: PartialResult::Strings(found), .. }) => found.into_iter().collect(),
+        Ok(PartialResultWithStats { result: PartialResult::Strings(found), .. }) => found.into_iter().collect(),
         Ok(other) => panic!("{other:?}"),
         Err(error) => error.code.name().to_owned(),
     };

@@ -5,15 +5,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, IngesterSet, IngestersForQueries, SingleIngester,
-    StoreGatewayQuery,
+    ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForQueries,
+    StandaloneIngester, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{
     FUNCTION_OCCURRENCES_MAX, FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult,
 };
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, TimeSpan};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_runtime::clock::SystemClock;
@@ -91,7 +91,7 @@ impl FakeSource {
         Self::new(name, 0, ErrorCode::Internal)
     }
 
-    fn answer(&self, asked: String) -> Result<PartialAnswer, StatusError> {
+    fn answer(&self, asked: String) -> Result<PartialResultWithStats, StatusError> {
         self.asked.lock().push(asked);
         let left = self.failures.load(Ordering::Relaxed);
         if left > 0 {
@@ -99,7 +99,7 @@ impl FakeSource {
             return Err(StatusError::new(self.code, format!("{} cannot", self.name)));
         }
         let found = BTreeSet::from([self.name.to_owned()]);
-        Ok(PartialAnswer {
+        Ok(PartialResultWithStats {
             result: PartialResult::Strings(found),
             stats: QueryStats { profiles: 1, ..QueryStats::default() },
         })
@@ -112,26 +112,26 @@ impl FakeSource {
 
 #[async_trait]
 impl IngesterQueryApi for FakeSource {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let marks = request.watermarks.iter().map(|mark| format!("{}={}", mark.log, mark.through)).collect::<Vec<_>>();
         self.answer(format!("{} v{} {}", request.tenant, request.catalog_version, marks.join(",")))
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for FakeSource {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         let mode = if request.exclude_missing { " or excluded" } else { "" };
         self.answer(format!("{} {}{mode}", request.tenant, request.blocks.join(",")))
     }
 }
 
 fn query(selector: &str, start: i64, end: i64) -> PartialQuery {
-    PartialQuery::LabelNames(Selection {
+    PartialQuery::LabelNames(ProfileSelectionCriteria {
         profile_type: None,
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(),
@@ -160,7 +160,7 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
-        ingesters: Arc::new(SingleIngester(ClusterMemberHandle {
+        ingesters: Arc::new(StandaloneIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::clone(ingesters) as Arc<dyn IngesterQueryApi>,
         })),
@@ -295,23 +295,27 @@ struct EpochReporter(Arc<FakeSource>, u64);
 
 #[async_trait]
 impl IngesterQueryApi for EpochReporter {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let mut answer = IngesterQueryApi::query(&*self.0, request).await?;
         answer.stats.ring_epoch = self.1;
         Ok(answer)
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl IngestersForQueries for AdvancingRing {
-    fn all(&self) -> IngesterSet {
+    fn all(&self) -> IngesterMembershipSnapshot {
         let api: Arc<dyn IngesterQueryApi> = Arc::new(EpochReporter(Arc::clone(&self.side), self.noted));
         let members = vec![ClusterMemberHandle { name: "one".to_owned(), api }];
-        IngesterSet { epoch: self.known.load(Ordering::Relaxed) as u64, members, marking: Default::default() }
+        IngesterMembershipSnapshot {
+            epoch: self.known.load(Ordering::Relaxed) as u64,
+            members,
+            marking: Default::default(),
+        }
     }
 
     async fn catch_up(&self, epoch: u64) -> Result<(), StatusError> {
@@ -348,13 +352,13 @@ struct Head;
 
 #[async_trait]
 impl IngesterQueryApi for Head {
-    async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let at = TimestampNs(2_000_000_000);
         let result = PartialResult::TimeSpan(Some(TimeSpan { min: at, max: at }));
-        Ok(PartialAnswer { result, stats: QueryStats::default() })
+        Ok(PartialResultWithStats { result, stats: QueryStats::default() })
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
@@ -364,7 +368,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-        ingesters: Arc::new(SingleIngester(ClusterMemberHandle {
+        ingesters: Arc::new(StandaloneIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
         })),
@@ -376,7 +380,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     };
     for (since, expected) in [(0, 0), (1, 0), (1_001, 2_000_000_000)] {
         let range = TimeRange::since(TimestampMs(since));
-        let selection = Selection { profile_type: None, selector: Selector::default(), range };
+        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
         let answer = fan_out
             .query(
                 &TenantId::parse_list("t").unwrap(),
@@ -396,30 +400,30 @@ async fn the_catalog_knows_how_old_blocks_are() {
 struct Services(std::ops::Range<usize>);
 
 impl Services {
-    fn answer(&self) -> PartialAnswer {
+    fn answer(&self) -> PartialResultWithStats {
         let no_files = BTreeSet::new();
         let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
         let mut index = FunctionSearchResult::new(10);
         self.0.clone().for_each(|service| index.add("main", &service.to_string(), place.clone()));
-        PartialAnswer { result: PartialResult::Functions(index), stats: QueryStats::default() }
+        PartialResultWithStats { result: PartialResult::Functions(index), stats: QueryStats::default() }
     }
 }
 
 #[async_trait]
 impl IngesterQueryApi for Services {
-    async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         Ok(self.answer())
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Services {
-    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         Ok(self.answer())
     }
 }
@@ -434,7 +438,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-            ingesters: Arc::new(SingleIngester(ClusterMemberHandle { name: "one".to_owned(), api: ingester })),
+            ingesters: Arc::new(StandaloneIngester(ClusterMemberHandle { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),

@@ -8,8 +8,8 @@ use std::collections::HashMap;
 
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{
-    FunctionPoint, FunctionSelector, FunctionSeries, FunctionSeriesQuery, FunctionTotals, FunctionValue,
-    PartialFunctionSeries,
+    AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
+    SelfOrTotalValue, TimeSeriesOfFunction,
 };
 
 use super::Grid;
@@ -24,9 +24,9 @@ pub(crate) struct TopFunctions {
     /// The validated query.
     pub(crate) query: FunctionSeriesQuery,
     /// Ordered by cost, highest first.
-    pub(crate) functions: Vec<PartialFunctionSeries>,
+    pub(crate) functions: Vec<TimeSeriesOfFunction>,
     /// The totals over all functions, including those beyond the limit.
-    pub(crate) totals: Vec<FunctionTotals>,
+    pub(crate) totals: Vec<AllFunctionsTotalSeries>,
     /// The number of functions before the limit was applied. A function counts once per group.
     pub(crate) found: usize,
     /// The milliseconds to add to the timestamp of each point: 0 or 1. It is 1 if old profiles in the range are stored as one sum per hour,
@@ -40,20 +40,21 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &FunctionSeriesInput,
-        by: FunctionValue,
+        by: SelfOrTotalValue,
         limit: usize,
     ) -> Result<Option<TopFunctions>, StatusError> {
         let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
         let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
         let query = query.with_buckets_clipped_to_range();
         let grid = Grid::for_query(&query)?;
-        let sums = self.read_unweighted_series(caller, query.with_single_bucket(), SelfValueOwner::Innermost).await?;
+        let sums =
+            self.read_unweighted_series(caller, query.with_single_time_bucket(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
         let names = top.iter().map(|series| series.function.clone()).collect();
         let over_time = FunctionSeriesQuery { functions: FunctionSelector::Names(names), ..query.clone() };
-        let FunctionSeries { functions, totals } =
+        let FunctionSeriesResult { functions, totals } =
             self.read_unweighted_series(caller, over_time, SelfValueOwner::Innermost).await?;
         let functions = in_order_of(&top, functions);
         Ok(Some(TopFunctions { query, functions, totals, found, shift_ms }))
@@ -61,7 +62,11 @@ impl Querier {
 }
 
 /// Keeps the `limit` functions with the highest sums. Ties are ordered by group and name.
-fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit: usize) -> Vec<PartialFunctionSeries> {
+fn costliest(
+    mut functions: Vec<TimeSeriesOfFunction>,
+    by: SelfOrTotalValue,
+    limit: usize,
+) -> Vec<TimeSeriesOfFunction> {
     let value = |point: &FunctionPoint| i128::from(by.value_at(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
     functions.truncate(limit);
@@ -71,10 +76,10 @@ fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit
 }
 
 /// Keeps only the functions that occur in `order`, and sorts them in that order.
-fn in_order_of(order: &[PartialFunctionSeries], functions: Vec<PartialFunctionSeries>) -> Vec<PartialFunctionSeries> {
+fn in_order_of(order: &[TimeSeriesOfFunction], functions: Vec<TimeSeriesOfFunction>) -> Vec<TimeSeriesOfFunction> {
     let places: HashMap<_, usize> =
         order.iter().enumerate().map(|(place, series)| ((&series.group, &series.function), place)).collect();
-    let mut placed: Vec<(usize, PartialFunctionSeries)> = functions
+    let mut placed: Vec<(usize, TimeSeriesOfFunction)> = functions
         .into_iter()
         .filter_map(|series| Some((*places.get(&(&series.group, &series.function))?, series)))
         .collect();
@@ -88,20 +93,20 @@ mod tests {
 
     use super::*;
 
-    fn series(group: &str, function: &str, self_value: i64, total: i64) -> PartialFunctionSeries {
+    fn series(group: &str, function: &str, self_value: i64, total: i64) -> TimeSeriesOfFunction {
         let points = vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }];
-        PartialFunctionSeries { group: vec![Some(group.to_owned())], function: function.to_owned(), points }
+        TimeSeriesOfFunction { group: vec![Some(group.to_owned())], function: function.to_owned(), points }
     }
 
-    fn names(functions: &[PartialFunctionSeries]) -> Vec<&str> {
+    fn names(functions: &[TimeSeriesOfFunction]) -> Vec<&str> {
         functions.iter().map(|series| series.function.as_str()).collect()
     }
 
     #[test]
     fn the_costliest_come_first_and_ties_by_name() {
         let all = || vec![series("g", "a", 1, 9), series("g", "b", 5, 5), series("g", "c", 5, i64::MAX)];
-        assert_eq!(names(&costliest(all(), FunctionValue::Own, 9)), ["b", "c", "a"]);
-        assert_eq!(names(&costliest(all(), FunctionValue::Total, 2)), ["c", "a"]);
+        assert_eq!(names(&costliest(all(), SelfOrTotalValue::Own, 9)), ["b", "c", "a"]);
+        assert_eq!(names(&costliest(all(), SelfOrTotalValue::Total, 2)), ["c", "a"]);
     }
 
     #[test]

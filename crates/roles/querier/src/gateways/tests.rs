@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flamelake_model::query::{PartialResult, QueryStats, Selection};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs};
 use flamelake_testkit::TokioClock;
@@ -30,7 +30,7 @@ struct Fake {
 
 #[async_trait]
 impl StoreGatewayApi for Fake {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         self.blocks_requested.fetch_add(request.blocks.len(), Ordering::Relaxed);
         let (After(ms) | Fails(ms, _) | Paused(ms)) = self.behaviour;
         tokio::time::sleep(Duration::from_millis(ms)).await;
@@ -40,7 +40,7 @@ impl StoreGatewayApi for Fake {
         let found = request.blocks.iter().map(|block| format!("{}:{block}", self.name)).collect();
         let samples = if request.blocks.iter().any(|block| block == "0") { 1_000_000 } else { 0 };
         let stats = QueryStats { profiles: request.blocks.len() as u64, samples, ..QueryStats::default() };
-        Ok(PartialAnswer { result: PartialResult::Strings(found), stats })
+        Ok(PartialResultWithStats { result: PartialResult::Strings(found), stats })
     }
 }
 
@@ -48,7 +48,7 @@ impl StoreGatewayApi for Fake {
 struct Fakes(Vec<Arc<Fake>>);
 
 #[async_trait]
-impl StoreGateways for Fakes {
+impl StoreGatewayLocator for Fakes {
     fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         let member = |fake: &Arc<Fake>| ClusterMemberHandle {
             name: fake.name.clone(),
@@ -68,7 +68,7 @@ impl StoreGateways for Fakes {
 
 struct World {
     fakes: Arc<Fakes>,
-    gateways: ShardedGateways,
+    gateways: ShardedStoreGatewayClient,
 }
 
 impl World {
@@ -77,7 +77,7 @@ impl World {
             Arc::new(Fake { name: name.to_string(), behaviour: *behaviour, blocks_requested: AtomicUsize::new(0) })
         };
         let fakes = Arc::new(Fakes(('a'..='z').zip(behaviours).map(fake).collect()));
-        Self { gateways: ShardedGateways::new(Arc::clone(&fakes) as _, false, TokioClock::shared()), fakes }
+        Self { gateways: ShardedStoreGatewayClient::new(Arc::clone(&fakes) as _, false, TokioClock::shared()), fakes }
     }
 
     /// Returns which store-gateway answered for each block, or the error code, and the elapsed milliseconds. Asserts that each block counts
@@ -87,12 +87,16 @@ impl World {
         let request = StoreGatewayQuery {
             tenant: TenantId::parse("t").unwrap(),
             blocks: blocks.iter().map(u32::to_string).collect(),
-            query: PartialQuery::LabelNames(Selection { profile_type: None, selector: Selector::all(), range }),
+            query: PartialQuery::LabelNames(ProfileSelectionCriteria {
+                profile_type: None,
+                selector: Selector::all(),
+                range,
+            }),
             exclude_missing: false,
         };
         let started = self.gateways.clock.monotonic();
         let outcome = match self.gateways.query(request).await {
-            Ok(PartialAnswer { result: PartialResult::Strings(found), stats }) => {
+            Ok(PartialResultWithStats { result: PartialResult::Strings(found), stats }) => {
                 assert_eq!((found.len(), stats.profiles), (blocks.len(), blocks.len() as u64));
                 assert!(stats.excluded.is_empty());
                 found.into_iter().collect::<Vec<_>>().join(" ")

@@ -1,7 +1,7 @@
 //! Tests how dots are counted into cells. The expected cells are written as compact text.
 
 use flamelake_model::heatmap::HeatmapDotKey;
-use flamelake_model::query::Selection;
+use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs};
 
@@ -9,20 +9,20 @@ use super::*;
 
 fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedHeatmap {
     let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
-    let selection = Selection { profile_type: None, selector: Selector::default(), range };
+    let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
     let group_by = vec!["pod".to_owned()];
     let query = HeatmapQuery { selection, group_by, step_ms, kind: HeatmapDotKind::Profile, labels: true };
     CheckedHeatmap { query, limit }
 }
 
 /// Builds a group from dots given as (time in nanoseconds, profile id, value).
-fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDots {
+fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDotsForGroupByValues {
     let dot = |&(at, id, value): &(i64, u8, i64)| HeatmapDot {
         key: HeatmapDotKey { time: TimestampNs(at), profile_id: ProfileId([id; 16]), span_id: 0, trace_id: [0; 16] },
         value,
         labels: Labels::from_pairs([("zone", "z")]),
     };
-    HeatmapDots { group: vec![pod.map(str::to_owned)], dots: dots.iter().map(dot).collect() }
+    HeatmapDotsForGroupByValues { group: vec![pod.map(str::to_owned)], dots: dots.iter().map(dot).collect() }
 }
 
 /// Formats each series as `pod: slot[row*count#exemplar …] …`.

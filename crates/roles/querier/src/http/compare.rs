@@ -5,10 +5,10 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
-use flamelake_analysis::compare::{CompareOptions, Comparison};
+use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::compare::{CompareRequest, Moment, SideRequest};
+use flamelake_wire::compare::{BaselineOrCandidateSelection, CompareRequest, TimestampOrTimeExpression};
 use http::{HeaderMap, header};
 
 use super::time;
@@ -58,7 +58,8 @@ pub(super) async fn compare(
         let [before, after] = [baseline, candidate].map(|ranges| {
             Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
         });
-        let work = querier.compare(&caller, [&before, &after], CompareOptions { all_functions: false, ..options });
+        let work =
+            querier.compare(&caller, [&before, &after], ProfileComparisonOptions { all_functions: false, ..options });
         // Most services have no allocation profiles. The comparison is valid without them, so an error is ignored.
         if let Ok(allocations) = Box::pin(querier.run(&caller, "compare", work)).await {
             found.value.add_garbage_collection_note(&allocations.value);
@@ -92,8 +93,8 @@ fn form(text: &str) -> Result<OutputFormat, StatusError> {
     }
 }
 
-fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError> {
-    let usual = CompareOptions::default();
+fn check_options(request: &CompareRequest) -> Result<ProfileComparisonOptions, StatusError> {
+    let usual = ProfileComparisonOptions::default();
     let confidence = request.confidence.unwrap_or(usual.confidence);
     if !(0.5..1.0).contains(&confidence) {
         return Err(StatusError::invalid_argument("the field confidence must be at least 0.5 and below 1"));
@@ -110,20 +111,20 @@ fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError
         return Err(StatusError::invalid_argument(format!("limit must be a number from 1 to {limit_max}")));
     }
     let CompareRequest { by, same_load, all_functions, .. } = *request;
-    Ok(CompareOptions { by, confidence, change_min, limit, same_load, all_functions })
+    Ok(ProfileComparisonOptions { by, confidence, change_min, limit, same_load, all_functions })
 }
 
 /// Builds one query input per time range of the baseline or the candidate. `name` says which of the two it is, for error messages.
 fn list_inputs(
     request: &CompareRequest,
-    side: &SideRequest,
+    side: &BaselineOrCandidateSelection,
     name: &str,
     now: TimestampMs,
 ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
-    let at = |what: &str, moment: &Moment| {
+    let at = |what: &str, moment: &TimestampOrTimeExpression| {
         let text = match moment {
-            Moment::Number(number) => number.to_string(),
-            Moment::Text(text) => text.clone(),
+            TimestampOrTimeExpression::Number(number) => number.to_string(),
+            TimestampOrTimeExpression::Text(text) => text.clone(),
         };
         time::parse(&format!("{name}.{what}"), &text, now)
     };
@@ -156,7 +157,7 @@ fn list_inputs(
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_series::FunctionValue;
+    use flamelake_model::function_series::SelfOrTotalValue;
     use flamelake_wire::compare::TimeRange;
 
     use super::*;
@@ -171,8 +172,8 @@ mod tests {
     #[test]
     fn requests_have_defaults() {
         let request = request("").unwrap();
-        let expected = CompareOptions {
-            by: FunctionValue::Own,
+        let expected = ProfileComparisonOptions {
+            by: SelfOrTotalValue::Own,
             confidence: 0.95,
             change_min: 0.0,
             limit: 50,
@@ -192,11 +193,13 @@ mod tests {
     #[test]
     fn a_side_may_have_several_ranges() {
         let ranges = |more: &[(u64, u64)]| {
-            let range =
-                |(from, until): &(u64, u64)| TimeRange { from: Moment::Number(*from), until: Moment::Number(*until) };
-            let from = Moment::Number(1);
-            let until = Some(Moment::Number(2));
-            let side = SideRequest {
+            let range = |(from, until): &(u64, u64)| TimeRange {
+                from: TimestampOrTimeExpression::Number(*from),
+                until: TimestampOrTimeExpression::Number(*until),
+            };
+            let from = TimestampOrTimeExpression::Number(1);
+            let until = Some(TimestampOrTimeExpression::Number(2));
+            let side = BaselineOrCandidateSelection {
                 query: String::new(),
                 profile_type: None,
                 from,
@@ -223,8 +226,14 @@ mod tests {
         assert!(options(r#", "limit": 100001, "all_functions": true"#).ends_with("to 100000"));
         assert!(options(r#", "by": "cost""#).contains("unknown variant `cost`"));
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
-        let from = Moment::Text("soon".to_owned());
-        let side = SideRequest { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
+        let from = TimestampOrTimeExpression::Text("soon".to_owned());
+        let side = BaselineOrCandidateSelection {
+            query: String::new(),
+            profile_type: None,
+            from,
+            until: None,
+            more: Vec::new(),
+        };
         let error = list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,

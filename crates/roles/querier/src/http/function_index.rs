@@ -6,10 +6,10 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::{FunctionPoint, FunctionSeries, FunctionValue};
+use flamelake_model::function_series::{FunctionPoint, FunctionSeriesResult, SelfOrTotalValue};
 use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
-use flamelake_wire::functions::{FunctionList, IndexedFunction, IndexedService};
+use flamelake_wire::functions::{FunctionOccurrenceInService, FunctionSearchMatch, FunctionSearchResponse};
 use flamelake_wire::parameters::FunctionSearchParameters;
 use http::HeaderMap;
 
@@ -85,7 +85,7 @@ struct Shares {
 
 impl Shares {
     /// `series` must be grouped by service name.
-    fn of(grid: Grid, series: FunctionSeries) -> Self {
+    fn of(grid: Grid, series: FunctionSeriesResult) -> Self {
         let service = |group: Vec<Option<String>>| group.into_iter().next().flatten().unwrap_or_default();
         let mut functions: HashMap<String, HashMap<String, Vec<FunctionPoint>>> = HashMap::new();
         for one in series.functions {
@@ -98,7 +98,7 @@ impl Shares {
         Self { grid, totals: totals.collect(), functions }
     }
 
-    fn line(&self, service: &str, function: &str, by: FunctionValue) -> Vec<Option<f64>> {
+    fn line(&self, service: &str, function: &str, by: SelfOrTotalValue) -> Vec<Option<f64>> {
         let points = self.functions.get(service).and_then(|functions| functions.get(function));
         let values = points.into_iter().flatten().map(|point| (point.timestamp, by.value_at(point)));
         let totals = self.totals.get(service).cloned().unwrap_or_else(|| self.grid.dense(std::iter::empty()));
@@ -132,21 +132,21 @@ async fn shares(
     Ok(Some(Shares::of(grid, series)))
 }
 
-fn document(index: &FunctionSearchResult, shares: Option<&Shares>) -> FunctionList {
-    let service = |name: &str, service: &str, place: &FunctionOccurrence| IndexedService {
+fn document(index: &FunctionSearchResult, shares: Option<&Shares>) -> FunctionSearchResponse {
+    let service = |name: &str, service: &str, place: &FunctionOccurrence| FunctionOccurrenceInService {
         service_name: service.to_owned(),
         profile_types: place.profile_types.clone(),
         files: place.files.clone(),
         first_ms: place.first.to_ms().0,
         last_ms: place.last.to_ms().0,
-        own: shares.map(|shares| shares.line(service, name, FunctionValue::Own)),
-        total: shares.map(|shares| shares.line(service, name, FunctionValue::Total)),
+        own: shares.map(|shares| shares.line(service, name, SelfOrTotalValue::Own)),
+        total: shares.map(|shares| shares.line(service, name, SelfOrTotalValue::Total)),
     };
-    let functions = index.functions().iter().map(|(name, places)| IndexedFunction {
+    let functions = index.functions().iter().map(|(name, places)| FunctionSearchMatch {
         name: name.clone(),
         services: places.iter().map(|(at, place)| service(name, at, place)).collect(),
     });
-    FunctionList {
+    FunctionSearchResponse {
         functions: functions.collect(),
         more: index.more,
         timestamps: shares.map(|shares| shares.grid.timestamps()).unwrap_or_default(),

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_config::parse_duration;
-use flamelake_model::function_series::{FunctionTotals, FunctionValue, PartialFunctionSeries};
+use flamelake_model::function_series::{AllFunctionsTotalSeries, SelfOrTotalValue, TimeSeriesOfFunction};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::functions::{FunctionTimeline, FunctionValues, GroupTotals};
-use flamelake_wire::parameters::ReadingsParameters;
+use flamelake_wire::functions::{FunctionTimeline, FunctionValuesOverTime, TotalsForGroupByValues};
+use flamelake_wire::parameters::ProfileReportParameters;
 use http::HeaderMap;
 
 use super::selector::TypedSelector;
@@ -34,7 +34,7 @@ pub(super) async fn series(
     let params = Params::new(query);
     let querier = &routes.querier;
     let filter = params.stack_filter();
-    let params = params.read::<ReadingsParameters>();
+    let params = params.read::<ProfileReportParameters>();
     let query = TypedSelector::parse("query", &params.query)?;
     let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, querier.now().0)?;
     let input = FunctionSeriesInput {
@@ -67,13 +67,15 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
         let pairs = query.group_by.iter().cloned().zip(values);
         pairs.filter_map(|(name, value)| Some((name, value?))).collect()
     };
-    let function = |PartialFunctionSeries { group: values, function, points }: PartialFunctionSeries| FunctionValues {
-        function,
-        group: group(values),
-        own: grid.dense(points.iter().map(|point| (point.timestamp, point.self_value))),
-        total: grid.dense(points.iter().map(|point| (point.timestamp, point.total))),
-    };
-    let points = |totals: &FunctionTotals| totals.points.iter().map(|point| (point.timestamp, point.value)).collect();
+    let function =
+        |TimeSeriesOfFunction { group: values, function, points }: TimeSeriesOfFunction| FunctionValuesOverTime {
+            function,
+            group: group(values),
+            own: grid.dense(points.iter().map(|point| (point.timestamp, point.self_value))),
+            total: grid.dense(points.iter().map(|point| (point.timestamp, point.total))),
+        };
+    let points =
+        |totals: &AllFunctionsTotalSeries| totals.points.iter().map(|point| (point.timestamp, point.value)).collect();
     let all: Vec<Vec<(TimestampMs, i64)>> = totals.iter().map(points).collect();
     let of_groups = if query.group_by.is_empty() { Vec::new() } else { totals };
     grid.check(of_groups.len())?;
@@ -85,7 +87,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
         groups: of_groups
             .into_iter()
             .zip(&all)
-            .map(|(totals, points)| GroupTotals {
+            .map(|(totals, points)| TotalsForGroupByValues {
                 group: group(totals.group),
                 totals: grid.dense(points.iter().copied()),
             })
@@ -96,7 +98,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
 }
 
 /// Reads the selected functions, given as exact names or as one regular expression.
-pub(super) fn functions(params: &ReadingsParameters) -> Result<FunctionsInput, StatusError> {
+pub(super) fn functions(params: &ProfileReportParameters) -> Result<FunctionsInput, StatusError> {
     match (params.function.is_empty(), &*params.regex) {
         (true, "") => Ok(FunctionsInput::All),
         (false, "") => Ok(FunctionsInput::Names(params.function.clone())),
@@ -117,11 +119,11 @@ pub(super) fn step(text: &str, from: TimestampMs, until: TimestampMs) -> Result<
         .ok_or_else(|| StatusError::invalid_argument(format!("step {text:?} is not a duration: write 15, 15s or 1m")))
 }
 
-pub(super) fn by(text: &str) -> Result<FunctionValue, StatusError> {
+pub(super) fn by(text: &str) -> Result<SelfOrTotalValue, StatusError> {
     if text.is_empty() {
-        return Ok(FunctionValue::default());
+        return Ok(SelfOrTotalValue::default());
     }
-    FunctionValue::parse(text)
+    SelfOrTotalValue::parse(text)
         .ok_or_else(|| StatusError::invalid_argument(format!("the parameter by must be self or total, not {text:?}")))
 }
 
@@ -138,7 +140,7 @@ pub(super) fn limit(text: &str, default: usize, max: usize) -> Result<usize, Sta
 mod tests {
     use super::*;
 
-    fn params(text: &str) -> ReadingsParameters {
+    fn params(text: &str) -> ProfileReportParameters {
         Params::new(Some(text.to_owned())).read()
     }
 
@@ -153,7 +155,7 @@ mod tests {
         let until = TimestampMs(3_600_000);
         let steps = ["", "5", "0.5", "1m", "x"].map(|text| step(text, from, until).ok());
         assert_eq!(steps, [Some(20.0), Some(5.0), Some(0.5), Some(60.0), None]);
-        assert_eq!([by(""), by("total")].map(Result::unwrap), [FunctionValue::Own, FunctionValue::Total]);
+        assert_eq!([by(""), by("total")].map(Result::unwrap), [SelfOrTotalValue::Own, SelfOrTotalValue::Total]);
         assert!(by("x").unwrap_err().message.contains("self or total"));
         assert_eq!(
             ["", "7", "500", "501", "0", "-1"].map(|text| limit(text, 10, 500).ok()),

@@ -6,9 +6,9 @@ use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use axum::routing::get;
-use flamelake_analysis::overview::request_id::RequestId;
+use flamelake_analysis::overview::request_id::TraceOrSpanId;
 use flamelake_model::{HOUR_MS, StatusError};
-use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_rpc::{HttpError, TenancyMode};
 use http::HeaderMap;
 use tower_http::compression::CompressionLayer;
 
@@ -21,7 +21,7 @@ use crate::service::Caller;
 impl Querier {
     /// Returns the route `/api/v1/overview`. It is separate from [`Self::http`] because it needs the findings service, which is created
     /// after the querier.
-    pub fn overview_routes(&self, tenancy: Tenancy, load_findings: ServiceFindingsCallback) -> Router {
+    pub fn overview_routes(&self, tenancy: TenancyMode, load_findings: ServiceFindingsCallback) -> Router {
         Router::new()
             .route("/api/v1/overview", get(overview))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
@@ -64,7 +64,7 @@ pub(super) async fn trace(
 ) -> Result<Response, HttpError> {
     let params = Params::new(query);
     let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &params)?;
-    let id = RequestId::parse(params.get("id"))?;
+    let id = TraceOrSpanId::parse(params.get("id"))?;
     let find = Box::pin(routes.querier.find_trace(&caller, &id, &selector, range));
     let report = routes.querier.run(&caller, "trace", find).await?;
     json(report.map(|report| move || Ok(report))).await

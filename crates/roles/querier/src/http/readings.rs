@@ -8,7 +8,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::parameters::{Part, ReadingsParameters};
+use flamelake_wire::parameters::{OptionalReportPart, ProfileReportParameters};
 use http::HeaderMap;
 use serde::Deserialize as _;
 use serde::de::value::{Error as ValueError, StrDeserializer};
@@ -73,7 +73,7 @@ pub(super) async fn with_form(query: Option<String>, body: Body) -> Result<Param
 
 fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError> {
     let filter = params.sample_filter();
-    let params = &params.read::<ReadingsParameters>();
+    let params = &params.read::<ProfileReportParameters>();
     let (profile_type, label_selector) = split("query", &params.query)?;
     let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, now)?;
     let query = FunctionSeriesInput {
@@ -97,12 +97,12 @@ fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError
     })
 }
 
-fn parts(lists: &[String]) -> Result<Vec<Part>, StatusError> {
+fn parts(lists: &[String]) -> Result<Vec<OptionalReportPart>, StatusError> {
     let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
     let invalid = |error: ValueError| {
         StatusError::invalid_argument(format!("cannot parse the request: the parameter include has an {error}"))
     };
-    names.map(|name| Part::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
+    names.map(|name| OptionalReportPart::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
 }
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Option<T>, StatusError> {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, SingleIngester, StoreGatewayApi, StoreGatewayQuery,
+    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StandaloneIngester, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::query::{
-    PartialAnswer, PartialPoint, PartialQuery, PartialResult, PartialTimeSeries, QueryStats, TimeSpan,
+    PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{TenantId, TimestampNs};
@@ -75,20 +75,20 @@ fn result(query: &PartialQuery) -> PartialResult {
 
 #[async_trait]
 impl IngesterQueryApi for Fixed {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
-        Ok(PartialAnswer { result: result(&request.query), stats })
+        Ok(PartialResultWithStats { result: result(&request.query), stats })
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Fixed {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
-        Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+        Ok(PartialResultWithStats { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
     }
 }
 
@@ -101,7 +101,7 @@ fn querier() -> Querier {
     };
     Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(SingleIngester(ClusterMemberHandle {
+        Arc::new(StandaloneIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi>,
         })),
@@ -117,7 +117,7 @@ async fn send(method: &str, path: &str, headers: &[(&str, &str)]) -> (StatusCode
     let request = headers
         .iter()
         .fold(Request::builder().method(method).uri(path), |request, (name, value)| request.header(*name, *value));
-    let routes = querier().http_routes(Tenancy::Multi);
+    let routes = querier().http_routes(TenancyMode::Multi);
     let response = routes.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
     let (parts, body) = response.into_parts();
     (parts.status, parts.headers, body.collect().await.unwrap().to_bytes().to_vec())

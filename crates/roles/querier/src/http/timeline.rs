@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_api::flamebearer::Timeline;
+use flamelake_api::flamebearer::FlamebearerTimeline;
 use flamelake_api::types::v1;
 use flamelake_model::{StatusError, TimestampMs};
 
@@ -65,7 +65,7 @@ impl Axis {
     }
 
     /// Builds the timeline of all series together.
-    pub(super) fn timeline(self, series: &[v1::Series]) -> Result<Timeline, StatusError> {
+    pub(super) fn timeline(self, series: &[v1::Series]) -> Result<FlamebearerTimeline, StatusError> {
         self.check(1)?;
         let mut timeline = self.empty();
         series.iter().for_each(|one| self.fill(&mut timeline, one));
@@ -73,7 +73,11 @@ impl Axis {
     }
 
     /// Builds one timeline for each value of a label.
-    pub(super) fn groups(self, label: &str, series: &[v1::Series]) -> Result<BTreeMap<String, Timeline>, StatusError> {
+    pub(super) fn groups(
+        self,
+        label: &str,
+        series: &[v1::Series],
+    ) -> Result<BTreeMap<String, FlamebearerTimeline>, StatusError> {
         self.check(series.len() + 1)?;
         let mut groups = BTreeMap::new();
         for one in series {
@@ -92,12 +96,17 @@ impl Axis {
         )))
     }
 
-    fn empty(self) -> Timeline {
-        Timeline { start_time: self.start, samples: vec![0; self.bars], duration_delta: self.step, watermarks: None }
+    fn empty(self) -> FlamebearerTimeline {
+        FlamebearerTimeline {
+            start_time: self.start,
+            samples: vec![0; self.bars],
+            duration_delta: self.step,
+            watermarks: None,
+        }
     }
 
     /// Adds the points of a series to a timeline. A point at the very end of the axis has no bar and is dropped.
-    fn fill(self, timeline: &mut Timeline, series: &v1::Series) {
+    fn fill(self, timeline: &mut FlamebearerTimeline, series: &v1::Series) {
         for point in &series.points {
             let after_start = point.timestamp.saturating_sub(self.start.saturating_mul(1_000));
             let bar = usize::try_from(after_start.div_euclid(self.step.saturating_mul(1_000)));

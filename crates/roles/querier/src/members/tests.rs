@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayQuery, StoreGateways,
+    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
 };
-use flamelake_model::query::{PartialQuery, PartialResult, QueryStats, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::clock::SystemClock;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::ShardedGateways;
+use crate::ShardedStoreGatewayClient;
 
 /// Returns the queued failures first. Then it answers with its name, and as a store-gateway also with the requested blocks.
 struct Fake {
@@ -23,10 +23,10 @@ struct Fake {
 }
 
 impl Fake {
-    fn answer(&self, found: impl Iterator<Item = String>) -> Result<PartialAnswer, StatusError> {
+    fn answer(&self, found: impl Iterator<Item = String>) -> Result<PartialResultWithStats, StatusError> {
         match self.failures.lock().pop() {
             Some(code) => Err(StatusError::new(code, "down")),
-            None => Ok(PartialAnswer {
+            None => Ok(PartialResultWithStats {
                 result: PartialResult::Strings(found.collect()),
                 stats: QueryStats { profiles: 1, ..QueryStats::default() },
             }),
@@ -36,18 +36,18 @@ impl Fake {
 
 #[async_trait]
 impl IngesterQueryApi for Fake {
-    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         self.answer(std::iter::once(self.name.to_owned()))
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Fake {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         self.answer(request.blocks.iter().map(|block| format!("{}:{block}", self.name)))
     }
 }
@@ -65,7 +65,7 @@ impl Members {
 }
 
 /// Store-gateway `n` owns block `n`, and the following ones are its fallbacks.
-impl StoreGateways for Members {
+impl StoreGatewayLocator for Members {
     fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         let member = |fake: &Arc<Fake>| ClusterMemberHandle {
             name: fake.name.to_owned(),
@@ -86,14 +86,14 @@ fn members<const N: usize>(members: [(&'static str, &[ErrorCode]); N]) -> Arc<Me
 }
 
 fn query() -> PartialQuery {
-    PartialQuery::LabelNames(Selection {
+    PartialQuery::LabelNames(ProfileSelectionCriteria {
         profile_type: None,
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap(),
     })
 }
 
-fn found(answer: PartialAnswer) -> (String, u64) {
+fn found(answer: PartialResultWithStats) -> (String, u64) {
     let PartialResult::Strings(found) = answer.result else { panic!("strings were asked for") };
     (BTreeSet::into_iter(found).collect::<Vec<_>>().join(" "), answer.stats.profiles)
 }
@@ -107,11 +107,11 @@ async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusErr
         .map(found)
 }
 
-async fn ask_gateways(members: Arc<dyn StoreGateways>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
+async fn ask_gateways(members: Arc<dyn StoreGatewayLocator>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
     let blocks = blocks.iter().map(|block| (*block).to_owned()).collect();
     let request =
         StoreGatewayQuery { tenant: TenantId::parse("t").unwrap(), blocks, query: query(), exclude_missing: false };
-    ShardedGateways::new(members, false, SystemClock::shared()).query(request).await.map(found)
+    ShardedStoreGatewayClient::new(members, false, SystemClock::shared()).query(request).await.map(found)
 }
 
 const DOWN: ErrorCode = ErrorCode::Unavailable;
@@ -169,7 +169,7 @@ async fn partial_results_name_who_was_not_reached() {
         query: query(),
         exclude_missing: false,
     };
-    let gateways = ShardedGateways::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
+    let gateways = ShardedStoreGatewayClient::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
     let asked = gateways.query(request).await.unwrap();
     assert_eq!(asked.stats.excluded, ["no store-gateway answers for block 0, 1: down"]);
 }
@@ -179,7 +179,7 @@ async fn partial_results_name_who_was_not_reached() {
 struct LateGateways(std::sync::OnceLock<Arc<Members>>);
 
 #[async_trait]
-impl StoreGateways for LateGateways {
+impl StoreGatewayLocator for LateGateways {
     fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
         self.0.get().map_or_else(Vec::new, |members| members.for_block(block))
     }
@@ -214,7 +214,7 @@ async fn only_marked_ingesters_and_those_without_marks_are_asked() {
 
 #[test]
 fn an_ingester_gets_only_its_own_watermarks() {
-    let mark = |log: &str| flamelake_api::roles::LogWatermark { log: log.to_owned(), through: 1 };
+    let mark = |log: &str| flamelake_api::roles::LastLogPositionInBlocks { log: log.to_owned(), through: 1 };
     let watermarks = vec![mark("i1/a"), mark("i1/b"), mark("i10/a"), mark("i2/a")];
     let request = IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks, query: query() };
     assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);

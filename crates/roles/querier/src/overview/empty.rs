@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use flamelake_analysis::kind::{
     MeasurementKind, group_types_by_measurement, most_common_profile_type, resolve_profile_types,
 };
-use flamelake_analysis::overview::request_id::RequestId;
-use flamelake_analysis::overview::topic::{Topic, list_overview_measurement_kinds, measurement_display_name};
-use flamelake_analysis::overview::{Destination, EmptyReason, NextStep};
+use flamelake_analysis::overview::request_id::TraceOrSpanId;
+use flamelake_analysis::overview::topic::{
+    ServiceOverviewTopic, list_overview_measurement_kinds, measurement_display_name,
+};
+use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink, SuggestedQuery};
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 
@@ -21,21 +23,21 @@ use crate::service::Caller;
 /// The maximum number of other kinds of measurement, or of parts of a trace, that are suggested.
 const OFFERS_MAX: usize = 4;
 
-fn id_of(matcher: &Matcher) -> Option<RequestId> {
-    let id = RequestId::parse(matcher.value()).ok()?;
+fn id_of(matcher: &Matcher) -> Option<TraceOrSpanId> {
+    let id = TraceOrSpanId::parse(matcher.value()).ok()?;
     (matcher.op() == MatchOp::Equal && id.label_name_and_value().0 == matcher.name()).then_some(id)
 }
 
-fn offer(text: String, kind: &str, selection: &Selection) -> NextStep {
-    let to = Destination {
+fn offer(text: String, kind: &str, selection: &ProfileSelectionCriteria) -> SuggestedQuery {
+    let to = ProfileQueryLink {
         service: service_of(&selection.selector).unwrap_or_default(),
         kind: kind.to_owned(),
         labels: write_labels(selection),
         from_ms: selection.range.start().0,
         until_ms: selection.range.end().0,
-        ..Destination::default()
+        ..ProfileQueryLink::default()
     };
-    NextStep { text, to }
+    SuggestedQuery { text, to }
 }
 
 impl Querier {
@@ -46,15 +48,15 @@ impl Querier {
         name: &str,
         selector: &str,
         range: (i64, i64),
-    ) -> Result<EmptyReason, StatusError> {
+    ) -> Result<EmptyResultReason, StatusError> {
         let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? else {
             return Ok(Default::default());
         };
         let all_types = self.list_types(caller, &widen_to_service(&selection)).await?;
         if all_types.is_empty() {
-            return Ok(EmptyReason::default());
+            return Ok(EmptyResultReason::default());
         }
-        let Ok(types) = resolve_profile_types(name, &all_types) else { return Ok(EmptyReason::default()) };
+        let Ok(types) = resolve_profile_types(name, &all_types) else { return Ok(EmptyResultReason::default()) };
         let kind = group_types_by_measurement(&all_types)
             .into_iter()
             .find(|kind| kind.types.iter().any(|id| types.contains(id)));
@@ -68,18 +70,22 @@ impl Querier {
         }
         match selection.selector.matchers().iter().find_map(id_of) {
             Some(id) => Box::pin(self.explain_id(caller, &id, &kind, &series)).await,
-            None => Ok(EmptyReason::default()),
+            None => Ok(EmptyResultReason::default()),
         }
     }
 
-    async fn list_types(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
+    async fn list_types(
+        &self,
+        caller: &Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Vec<String>, StatusError> {
         Ok(Vec::from_iter(self.list_values(caller, selection, label_name::PROFILE_TYPE).await?))
     }
 
     async fn list_values(
         &self,
         caller: &Caller,
-        selection: &Selection,
+        selection: &ProfileSelectionCriteria,
         name: &str,
     ) -> Result<BTreeSet<String>, StatusError> {
         self.execute(caller, PartialQuery::LabelValues { selection: selection.clone(), name: name.to_owned() }).await
@@ -90,8 +96,8 @@ impl Querier {
         &self,
         caller: &Caller,
         name: &str,
-        selection: &Selection,
-    ) -> Result<EmptyReason, StatusError> {
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<EmptyResultReason, StatusError> {
         let (sources, missing) = self.list_sources(caller, selection).await?;
         let id = if is_full_profile_type_id(name) { name } else { most_common_profile_type(name) };
         let wanted = group_types_by_measurement(&[id.to_owned()]).remove(0);
@@ -102,12 +108,16 @@ impl Querier {
             "There are no {} profiles in this range.",
             measurement_display_name(if is_known { &wanted.name } else { name })
         );
-        if let Some(advice) = missing.iter().find(|kind| is_known && kind.topic == Topic::from_kind(&wanted)) {
+        if let Some(advice) =
+            missing.iter().find(|kind| is_known && kind.topic == ServiceOverviewTopic::from_measurement_kind(&wanted))
+        {
             text.clone_from(&advice.text);
         }
-        let step =
-            |source: &KindProfiles<'_>| NextStep { text: format!("Show {}", source.title()), to: source.destination() };
-        Ok(EmptyReason {
+        let step = |source: &KindProfiles<'_>| SuggestedQuery {
+            text: format!("Show {}", source.title()),
+            to: source.destination(),
+        };
+        Ok(EmptyResultReason {
             reason: "no_type".to_owned(),
             text,
             steps: sources.iter().take(OFFERS_MAX).map(step).collect(),
@@ -120,13 +130,13 @@ impl Querier {
         &self,
         caller: &Caller,
         source: &KindProfiles<'_>,
-        selection: &Selection,
+        selection: &ProfileSelectionCriteria,
         matching: &[String],
-    ) -> Result<EmptyReason, StatusError> {
+    ) -> Result<EmptyResultReason, StatusError> {
         let kind = &source.kind.name;
         let title = measurement_display_name(kind);
         let whole = widen_to_service(selection);
-        let mut found = EmptyReason {
+        let mut found = EmptyResultReason {
             reason: "no_match".to_owned(),
             text: format!("No {title} profile in this range has {}.", write_labels(selection)),
             steps: vec![offer(format!("Show {title} without the filter"), kind, &whole)],
@@ -136,7 +146,7 @@ impl Querier {
             "no_label".clone_into(&mut found.reason);
             found.text = format!("{title} profiles have no label {labels}, so they cannot be filtered by it.");
             found.steps =
-                vec![NextStep { text: format!("Show {title} without that filter"), to: source.destination() }];
+                vec![SuggestedQuery { text: format!("Show {title} without that filter"), to: source.destination() }];
         } else if matching.is_empty() {
             for matcher in selection.selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
                 let values = self.list_values(caller, &whole, matcher.name()).await?;
@@ -160,10 +170,10 @@ impl Querier {
     async fn explain_id(
         &self,
         caller: &Caller,
-        id: &RequestId,
+        id: &TraceOrSpanId,
         kind: &MeasurementKind,
-        selection: &Selection,
-    ) -> Result<EmptyReason, StatusError> {
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<EmptyResultReason, StatusError> {
         let range = (selection.range.start().0, selection.range.end().0);
         let service = service_of(&selection.selector);
         let mut trace = Box::pin(self.find_trace(caller, id, "{}", range)).await?;
@@ -172,7 +182,7 @@ impl Querier {
             .iter()
             .any(|part| part.to.kind == kind.name && service.as_ref().is_none_or(|it| *it == part.to.service))
         {
-            return Ok(EmptyReason::default());
+            return Ok(EmptyResultReason::default());
         }
         let mut text =
             format!("This request has no {} samples here. {}", measurement_display_name(&kind.name), trace.summary);
@@ -183,11 +193,11 @@ impl Querier {
         if let Some(advice) = trace.missing.iter().find(|advice| service.as_ref() == Some(&advice.service)) {
             text += &format!(" {}", advice.text);
         }
-        let parts = trace
-            .parts
-            .into_iter()
-            .map(|part| NextStep { text: format!("Show its {} in {}", part.title, part.to.service), to: part.to });
-        let waits = trace.waits.into_iter().map(|lead| NextStep {
+        let parts = trace.parts.into_iter().map(|part| SuggestedQuery {
+            text: format!("Show its {} in {}", part.title, part.to.service),
+            to: part.to,
+        });
+        let waits = trace.waits.into_iter().map(|lead| SuggestedQuery {
             text: format!("Show what {} waited for in {}", lead.to.service, lead.to.function),
             to: lead.to,
         });
@@ -197,6 +207,6 @@ impl Querier {
             &kind.name,
             selection,
         ));
-        Ok(EmptyReason { reason: "no_samples".to_owned(), text, steps })
+        Ok(EmptyResultReason { reason: "no_samples".to_owned(), text, steps })
     }
 }

@@ -1,10 +1,12 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
-use flamelake_analysis::amount::format_rate_or_amount;
-use flamelake_analysis::overview::level::{find_steady_growth, min_notable_difference};
-use flamelake_analysis::overview::topic::{REQUEST_STACKS_FILTER, Topic, measures_lock_waiting};
-use flamelake_analysis::overview::{Destination, KindOverview, Lead, PlacedFunction};
-use flamelake_analysis::reading::{Measure, Reading};
+use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::overview::level::{first_and_last_level_if_growing_steadily, min_reportable_change_in_unit};
+use flamelake_analysis::overview::topic::{
+    OWN_CODE_IN_REQUESTS_STACK_FILTER, ServiceOverviewTopic, measures_lock_waiting,
+};
+use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, MeasurementOverview, ProfileQueryLink};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::{MINUTE_MS, StatusError};
 
@@ -22,11 +24,11 @@ const WAITS_MAX: usize = 2;
 /// Finds the function whose cost has grown most from `sides[0]` to `sides[1]`. Returns `None` unless it accounts for more than
 /// `FUNCTION_SHARE_MIN` of the total growth. Before the comparison, the costs of each measurement are multiplied by the factor that `scale`
 /// returns for it.
-fn find_grown(sides: [&Measurement; 2], scale: fn(&Reading) -> f64) -> Option<&PlacedFunction> {
+fn find_grown(sides: [&Measurement; 2], scale: fn(&AggregatedProfileValue) -> f64) -> Option<&FunctionWithHottestLine> {
     let [before, after] = sides;
     let totals = sides.map(|side| side.totals.total());
     let [old_scale, new_scale] = totals.each_ref().map(scale);
-    let growth = |function: &PlacedFunction| {
+    let growth = |function: &FunctionWithHottestLine| {
         let old = before.functions.iter().find(|old| old.function == function.function);
         function.value * new_scale - old.map_or(0.0, |old| old.value * old_scale)
     };
@@ -35,12 +37,22 @@ fn find_grown(sides: [&Measurement; 2], scale: fn(&Reading) -> f64) -> Option<&P
     most.filter(|function| growth(function) > least.max(0.0))
 }
 
-fn lead(kind: &str, text: &str, function: Option<&PlacedFunction>, mut to: Destination) -> Lead {
-    let Some(PlacedFunction { function, place, .. }) = function else {
-        return Lead { kind: kind.to_owned(), text: format!("{text}."), place: None, to };
+fn lead(
+    kind: &str,
+    text: &str,
+    function: Option<&FunctionWithHottestLine>,
+    mut to: ProfileQueryLink,
+) -> InvestigationHint {
+    let Some(FunctionWithHottestLine { function, place, .. }) = function else {
+        return InvestigationHint { kind: kind.to_owned(), text: format!("{text}."), place: None, to };
     };
     to.function.clone_from(function);
-    Lead { kind: kind.to_owned(), text: format!("{text}, most of all in {function}."), place: place.clone(), to }
+    InvestigationHint {
+        kind: kind.to_owned(),
+        text: format!("{text}, most of all in {function}."),
+        place: place.clone(),
+        to,
+    }
 }
 
 /// Returns a sentence for the overview about a change in one kind of measurement. If the value grows steadily, as with a memory leak, the
@@ -49,15 +61,15 @@ fn lead(kind: &str, text: &str, function: Option<&PlacedFunction>, mut to: Desti
 pub(super) async fn explain_change(
     source: &KindProfiles<'_>,
     usual: &KindProfiles<'_>,
-    overview: &KindOverview,
+    overview: &MeasurementOverview,
     points: &[(i64, f64)],
     pod_label: Option<&str>,
-) -> Result<Option<Lead>, StatusError> {
-    let KindOverview { title, total, deviations, .. } = overview;
-    let format = |value: f64| format_rate_or_amount(value, &total.value_unit);
+) -> Result<Option<InvestigationHint>, StatusError> {
+    let MeasurementOverview { title, total, deviations, .. } = overview;
+    let format = |value: f64| format_rate_or_amount_with_unit(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
-    if let Some([first, last]) =
-        find_steady_growth(&values, &total.value_unit).filter(|_| total.measure == Measure::Average)
+    if let Some([first, last]) = first_and_last_level_if_growing_steadily(&values, &total.value_unit)
+        .filter(|_| total.measure == AggregationMethod::Average)
     {
         let (start, end) = source.range();
         let early = source.within(start, points[points.len() / 4].0).measure(None).await?;
@@ -86,21 +98,23 @@ pub(super) async fn explain_change(
 }
 
 /// Names the functions in which much time is spent waiting for a lock, or waiting within a request.
-pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lead> {
+pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<InvestigationHint> {
     let cost_in = |is_kind: fn(&str) -> bool, name: &str| {
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
     };
-    let least = min_notable_difference("seconds/s");
+    let least = min_reportable_change_in_unit("seconds/s");
     let mut waits = Vec::new();
-    for (source, measured) in kinds.iter().filter(|(source, _)| Topic::from_kind(&source.kind) == Topic::Waiting) {
-        let is_in_requests = measured.stacks == REQUEST_STACKS_FILTER;
+    for (source, measured) in kinds.iter().filter(|(source, _)| {
+        ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
+    }) {
+        let is_in_requests = measured.stacks == OWN_CODE_IN_REQUESTS_STACK_FILTER;
         if !is_in_requests && !measures_lock_waiting(&source.kind.name)
-            || measured.totals.total().measure != Measure::Rate
+            || measured.totals.total().measure != AggregationMethod::Rate
         {
             continue;
         }
-        for PlacedFunction { function, place, value, .. } in measured.functions.iter().take(WAITS_MAX) {
+        for FunctionWithHottestLine { function, place, value, .. } in measured.functions.iter().take(WAITS_MAX) {
             // Wall-clock time includes CPU time, which must be subtracted. Without a CPU profile, the waiting time is unknown.
             let running = if source.kind.name == "wall" { cost_in(|kind| kind == "cpu", function) } else { Some(0.0) };
             let Some(waiting) = running.map(|running| value - running).filter(|it| *it >= least) else { continue };
@@ -108,17 +122,22 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
             let text = format!(
                 "{} wait {}{} in {function}.",
                 if is_in_requests { "Requests" } else { "Threads" },
-                format_rate_or_amount(waiting, "seconds/s"),
+                format_rate_or_amount_with_unit(waiting, "seconds/s"),
                 if is_for_lock { " for a lock" } else { "" }
             );
-            let to = Destination { function: function.clone(), ..source.with_stacks(&measured.stacks).destination() };
-            waits.push((is_in_requests, waiting, Lead { kind: "waiting".to_owned(), text, place: place.clone(), to }));
+            let to =
+                ProfileQueryLink { function: function.clone(), ..source.with_stacks(&measured.stacks).destination() };
+            waits.push((
+                is_in_requests,
+                waiting,
+                InvestigationHint { kind: "waiting".to_owned(), text, place: place.clone(), to },
+            ));
         }
     }
     // Put the functions in which requests waited before those with lock contention. In Go, the former come from the block profile, which
     // shows the line that waits. The latter come from the mutex profile, which shows only the line that unlocks.
     waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
-    let mut leads = Vec::<Lead>::new();
+    let mut leads = Vec::<InvestigationHint>::new();
     for (_, _, lead) in waits {
         if leads.len() < WAITS_MAX && leads.iter().all(|known| known.to.function != lead.to.function) {
             leads.push(lead);
@@ -129,7 +148,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
 
 /// Returns a sentence for the overview if the newest version of the service began within the range, and costs clearly more per process than
 /// the previous version.
-pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Lead>, StatusError> {
+pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<InvestigationHint>, StatusError> {
     let Some(label) = source.find_label(LabelMeaning::list_label_names(&[LabelMeaning::Version])) else {
         return Ok(None);
     };
@@ -139,7 +158,7 @@ pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Lea
     let (Some(old_name), Some(new_name)) = (old.labels.get(label), new.labels.get(label)) else { return Ok(None) };
     let factor = new.reading.per_process / old.reading.per_process;
     let is_new = new.reading.first_ms > versions[0].reading.first_ms + MINUTE_MS;
-    if !is_new || new.reading.measure == Measure::Sum || !factor.is_finite() || factor < RELEASE_FACTOR_MIN {
+    if !is_new || new.reading.measure == AggregationMethod::Sum || !factor.is_finite() || factor < RELEASE_FACTOR_MIN {
         return Ok(None);
     }
     let baseline = source.with_label(label, old_name);
@@ -149,6 +168,6 @@ pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Lea
     let text =
         format!("{}: {new_name} uses {:.0} % more per process than {old_name}", source.title(), (factor - 1.0) * 100.0);
     let grown = find_grown([&before, &after], |total| total.per_process / total.value);
-    let to = Destination { baseline: baseline.destination().labels, ..candidate.destination() };
+    let to = ProfileQueryLink { baseline: baseline.destination().labels, ..candidate.destination() };
     Ok(Some(lead("release", &text, grown, to)))
 }

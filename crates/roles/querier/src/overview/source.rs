@@ -6,14 +6,15 @@ use std::sync::Arc;
 use flamelake_analysis::kind::MeasurementKind;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing_profile_kinds};
 use flamelake_analysis::overview::topic::{
-    REQUEST_STACKS_FILTER, Topic, has_idle_threads, list_overview_measurement_kinds, measurement_display_name,
+    OWN_CODE_IN_REQUESTS_STACK_FILTER, ServiceOverviewTopic, includes_idle_thread_time,
+    list_overview_measurement_kinds, measurement_display_name,
 };
-use flamelake_analysis::overview::{Destination, MissingKind, PlacedFunction};
-use flamelake_analysis::reading::{Reading, TimeSteps};
-use flamelake_analysis::report::GroupRow;
-use flamelake_analysis::totals::{FilteredReadings, IncludedSamples};
+use flamelake_analysis::overview::{FunctionWithHottestLine, MissingProfileKind, ProfileQueryLink};
+use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
+use flamelake_analysis::report::LabelGroupRow;
+use flamelake_analysis::totals::{FilteredProfileAggregates, IncludedSamples};
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
@@ -39,10 +40,10 @@ pub(super) struct KindProfiles<'a> {
     pub(super) kind: MeasurementKind,
     /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
     /// request's matchers and time range, which are in the field `selection`.
-    typed: Vec<Selection>,
+    typed: Vec<ProfileSelectionCriteria>,
     /// The label matchers and time range of the request, without a profile type. Matchers on labels that these profiles lack
     /// (`absent_labels`) have been removed.
-    selection: Selection,
+    selection: ProfileSelectionCriteria,
     stacks: String,
     label_names: BTreeSet<String>,
     /// The labels that the request filters by, and that these profiles lack.
@@ -51,9 +52,9 @@ pub(super) struct KindProfiles<'a> {
 
 /// The totals and the costliest functions of one kind of measurement.
 pub(super) struct Measurement {
-    pub(super) totals: FilteredReadings,
+    pub(super) totals: FilteredProfileAggregates,
     /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
-    pub(super) functions: Vec<PlacedFunction>,
+    pub(super) functions: Vec<FunctionWithHottestLine>,
     /// The stack filter, as text, that chose which stacks were measured. Empty if all stacks were measured.
     pub(super) stacks: String,
     /// Keeps the memory of `totals` charged to the query.
@@ -65,17 +66,17 @@ impl Measurement {
         points_of(&self.totals)
     }
 
-    pub(super) fn groups(&self, label: &str) -> Vec<GroupRow> {
+    pub(super) fn groups(&self, label: &str) -> Vec<LabelGroupRow> {
         groups_of(&self.totals, label)
     }
 }
 
-fn points_of(totals: &FilteredReadings) -> Vec<(i64, f64)> {
-    let steps = totals.readings.timestamps().into_iter().zip(totals.series(None));
+fn points_of(totals: &FilteredProfileAggregates) -> Vec<(i64, f64)> {
+    let steps = totals.readings.timestamps().into_iter().zip(totals.values_by_time_step(None));
     steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
 }
 
-fn groups_of(totals: &FilteredReadings, label: &str) -> Vec<GroupRow> {
+fn groups_of(totals: &FilteredProfileAggregates, label: &str) -> Vec<LabelGroupRow> {
     totals.groups(&[label.to_owned()]).into_iter().map(|(_, row)| row).collect()
 }
 
@@ -87,18 +88,21 @@ pub(super) fn service_of(selector: &Selector) -> Option<String> {
     selector.matchers().iter().find(|matcher| names_service(matcher)).map(|matcher| matcher.value().to_owned())
 }
 
-pub(super) fn keep_matchers(selection: &Selection, keep: impl Fn(&Matcher) -> bool) -> Selection {
+pub(super) fn keep_matchers(
+    selection: &ProfileSelectionCriteria,
+    keep: impl Fn(&Matcher) -> bool,
+) -> ProfileSelectionCriteria {
     let matchers = selection.selector.matchers().iter().filter(|matcher| keep(matcher)).cloned().collect();
-    Selection { selector: Selector::from_matchers(matchers), ..selection.clone() }
+    ProfileSelectionCriteria { selector: Selector::from_matchers(matchers), ..selection.clone() }
 }
 
 /// Widens a selection to whole services: it keeps only the matchers on the service name and the tenant.
-pub(super) fn widen_to_service(selection: &Selection) -> Selection {
+pub(super) fn widen_to_service(selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
     keep_matchers(selection, |matcher| [label_name::SERVICE_NAME, label_name::TENANT_ID].contains(&matcher.name()))
 }
 
-/// Formats the matchers of a selection for [`Destination::labels`]: without braces, and without the matcher on the service name.
-pub(super) fn write_labels(selection: &Selection) -> String {
+/// Formats the matchers of a selection for [`ProfileQueryLink::labels`]: without braces, and without the matcher on the service name.
+pub(super) fn write_labels(selection: &ProfileSelectionCriteria) -> String {
     let text = keep_matchers(selection, |matcher| !names_service(matcher)).selector.to_string();
     text[1..text.len() - 1].to_owned()
 }
@@ -111,7 +115,7 @@ impl Querier {
         selector: &str,
         start: i64,
         end: i64,
-    ) -> Result<Option<Selection>, StatusError> {
+    ) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
         self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
     }
 
@@ -120,8 +124,8 @@ impl Querier {
     pub(super) async fn list_sources<'a>(
         &'a self,
         caller: &'a Caller,
-        selection: &Selection,
-    ) -> Result<(Vec<KindProfiles<'a>>, Vec<MissingKind>), StatusError> {
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<(Vec<KindProfiles<'a>>, Vec<MissingProfileKind>), StatusError> {
         let whole = widen_to_service(selection);
         let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
         let query = PartialQuery::Series { selection: whole, label_names };
@@ -129,7 +133,7 @@ impl Querier {
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
         let kinds = list_overview_measurement_kinds(&Vec::from_iter(types.into_iter().map(str::to_owned)));
         let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
-        let topics = Vec::from_iter(kinds.iter().map(Topic::from_kind));
+        let topics = Vec::from_iter(kinds.iter().map(ServiceOverviewTopic::from_measurement_kind));
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
         let missing = service.map(|service| list_missing_profile_kinds(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
@@ -145,7 +149,7 @@ impl Querier {
         &'a self,
         caller: &'a Caller,
         kind: MeasurementKind,
-        selection: &Selection,
+        selection: &ProfileSelectionCriteria,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
         let name = if kind.types.len() == 1 { &kind.types[0] } else { &kind.name };
@@ -189,12 +193,12 @@ impl<'a> KindProfiles<'a> {
     pub(super) fn within(&self, from_ms: i64, until_ms: i64) -> Self {
         let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
-        Self { selection: Selection { range, ..self.selection.clone() }, ..self.clone() }
+        Self { selection: ProfileSelectionCriteria { range, ..self.selection.clone() }, ..self.clone() }
     }
 
     pub(super) fn with_label(&self, name: &str, value: &str) -> Self {
         let selector = self.selection.selector.clone().with_equal(name, value);
-        Self { selection: Selection { selector, ..self.selection.clone() }, ..self.clone() }
+        Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() }
     }
 
     pub(super) fn with_stacks(&self, stacks: &str) -> Self {
@@ -210,26 +214,26 @@ impl<'a> KindProfiles<'a> {
         let title = measurement_display_name(&self.kind.name);
         match self.stacks.as_str() {
             "" => title.to_owned(),
-            REQUEST_STACKS_FILTER => format!("{title} in requests"),
+            OWN_CODE_IN_REQUESTS_STACK_FILTER => format!("{title} in requests"),
             _ => format!("{title} in own code"),
         }
     }
 
-    pub(super) fn destination(&self) -> Destination {
+    pub(super) fn destination(&self) -> ProfileQueryLink {
         let (from_ms, until_ms) = self.range();
-        Destination {
+        ProfileQueryLink {
             service: service_of(&self.selection.selector).unwrap_or_default(),
             kind: self.kind.name.clone(),
             labels: write_labels(&self.selection),
             stacks: self.stacks.clone(),
             from_ms,
             until_ms,
-            ..Destination::default()
+            ..ProfileQueryLink::default()
         }
     }
 
-    pub(super) fn selections(&self) -> Vec<Selection> {
-        let narrow = |typed: &Selection| Selection {
+    pub(super) fn selections(&self) -> Vec<ProfileSelectionCriteria> {
+        let narrow = |typed: &ProfileSelectionCriteria| ProfileSelectionCriteria {
             profile_type: typed.profile_type.clone(),
             selector: typed.selector.clone().and(self.selection.selector.clone()),
             range: self.selection.range,
@@ -245,7 +249,9 @@ impl<'a> KindProfiles<'a> {
         &self,
         group_by: Option<&str>,
     ) -> Result<Measurement, StatusError> {
-        for stacks in [REQUEST_STACKS_FILTER, "own"].into_iter().filter(|_| has_idle_threads(&self.kind)) {
+        for stacks in
+            [OWN_CODE_IN_REQUESTS_STACK_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
+        {
             let measured = self.with_stacks(stacks).measure(group_by).await?;
             if measured.totals.total().sum != 0 {
                 return Ok(measured);
@@ -266,7 +272,10 @@ impl<'a> KindProfiles<'a> {
 
     /// Ranks the functions of the user's own code, as opposed to libraries, by the plain sums of their samples. This is for a single trace
     /// or span, which has no meaningful rate.
-    pub(super) async fn sum_functions(&self, total: &Reading) -> Result<Vec<PlacedFunction>, StatusError> {
+    pub(super) async fn sum_functions(
+        &self,
+        total: &AggregatedProfileValue,
+    ) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
         let all =
             ResolvedSelection::unweighted(self.querier, self.caller, &self.selections(), &SampleFilter::default());
         in_budget(|| Box::pin(rank_functions(&all, total))).await
@@ -278,7 +287,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     /// Reads the cost of each value of a label, the largest first.
-    pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<GroupRow>, StatusError> {
+    pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<LabelGroupRow>, StatusError> {
         let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
         Ok(groups_of(&totals, label))
     }
@@ -289,7 +298,7 @@ impl<'a> KindProfiles<'a> {
         &self,
         group_by: Option<&str>,
         detail: Detail,
-    ) -> Result<(ResolvedSelection<'a>, FilteredReadings, Vec<MemoryReservation>), StatusError> {
+    ) -> Result<(ResolvedSelection<'a>, FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
         let stacks = StackFilter::parse(&self.stacks)?;
         let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
         let detail = if filter.drops_stacks() { Detail::Samples } else { detail };
@@ -301,11 +310,11 @@ impl<'a> KindProfiles<'a> {
         let resolve = ResolvedSelection::resolve(self.querier, self.caller, &selections, &query, Some(step_ms), detail);
         let (weighted, readings) = Box::pin(resolve).await?;
         let (samples, charges) = if query.filter.drops_stacks() && readings.total().profiles > 0 {
-            weighted.read_filtered_stacks(None, &query.group_by, Some(readings.steps())).await?
+            weighted.read_filtered_stacks(None, &query.group_by, Some(readings.time_steps())).await?
         } else {
             (IncludedSamples::All, Vec::new())
         };
-        Ok((weighted, FilteredReadings { readings, samples }, charges))
+        Ok((weighted, FilteredProfileAggregates { readings, samples }, charges))
     }
 }
 
@@ -313,8 +322,8 @@ impl<'a> KindProfiles<'a> {
 /// costs and their locations.
 async fn rank_functions(
     selection: &ResolvedSelection<'_>,
-    total: &Reading,
-) -> Result<Vec<PlacedFunction>, StatusError> {
+    total: &AggregatedProfileValue,
+) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
     for is_own_only in [true, false].into_iter().filter(|_| total.sum != 0) {
         let by_line = selection.refilter(|filter| {
             let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());

@@ -3,15 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::amount::{format_count_with_noun, format_rate_or_amount};
-use flamelake_analysis::overview::request_id::RequestId;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic};
-use flamelake_analysis::overview::{TracePart, TraceReport};
-use flamelake_analysis::reading::{Note, Reading};
+use flamelake_analysis::amount::{format_count_with_noun, format_rate_or_amount_with_unit};
+use flamelake_analysis::overview::request_id::TraceOrSpanId;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic};
+use flamelake_analysis::overview::{TraceReport, TraceSamplesInService};
+use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::type_name::sample_unit_of;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDots, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
 use flamelake_model::label_meaning::LabelMeaning;
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
 use super::leads::find_waits;
@@ -36,14 +36,14 @@ impl Querier {
     pub(crate) async fn find_trace(
         &self,
         caller: &Caller,
-        id: &RequestId,
+        id: &TraceOrSpanId,
         selector: &str,
         range: (i64, i64),
     ) -> Result<TraceReport, StatusError> {
         let mut report = TraceReport { summary: NOT_FOUND.to_owned(), ..TraceReport::default() };
         match id {
-            RequestId::Trace(id) => report.trace_id.clone_from(id),
-            RequestId::Span(id) => report.span_id.clone_from(id),
+            TraceOrSpanId::Trace(id) => report.trace_id.clone_from(id),
+            TraceOrSpanId::Span(id) => report.span_id.clone_from(id),
         }
         if let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? {
             let (sources, _) = Box::pin(self.list_sources(caller, &selection)).await?;
@@ -64,17 +64,19 @@ impl Querier {
     async fn add_parts(
         &self,
         caller: &Caller,
-        id: &RequestId,
+        id: &TraceOrSpanId,
         sources: &[KindProfiles<'_>],
-        selection: &Selection,
+        selection: &ProfileSelectionCriteria,
         report: &mut TraceReport,
-    ) -> Result<Vec<Selection>, StatusError> {
+    ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
         let (label, value) = id.label_name_and_value();
         let mut found = Vec::new();
-        for source in sources
-            .iter()
-            .filter(|it| matches!(Topic::from_kind(&it.kind), Topic::Cpu | Topic::Waiting | Topic::Goroutines))
-        {
+        for source in sources.iter().filter(|it| {
+            matches!(
+                ServiceOverviewTopic::from_measurement_kind(&it.kind),
+                ServiceOverviewTopic::Cpu | ServiceOverviewTopic::Waiting | ServiceOverviewTopic::Goroutines
+            )
+        }) {
             let source = source.with_label(label, value);
             let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
             for dot in self.read_dots(caller, &source, HeatmapDotKind::Profile).await? {
@@ -83,13 +85,22 @@ impl Querier {
             found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
         }
         let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
-        found.sort_by_key(|(source, _, dots)| (Topic::from_kind(&source.kind), Reverse(sum_of(dots))));
+        found.sort_by_key(|(source, _, dots)| {
+            (ServiceOverviewTopic::from_measurement_kind(&source.kind), Reverse(sum_of(dots)))
+        });
         if found.len() > PARTS_MAX {
-            report.notes.push(Note::new("parts_left_out", format!("These are {PARTS_MAX} of {} parts.", found.len())));
+            report.notes.push(QueryResultCaveat::new(
+                "parts_left_out",
+                format!("These are {PARTS_MAX} of {} parts.", found.len()),
+            ));
         }
         let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
         if let Some((first, ..)) = found.first() {
-            let mostly = if Topic::from_kind(&first.kind) == Topic::Cpu { "" } else { ", but no CPU time" };
+            let mostly = if ServiceOverviewTopic::from_measurement_kind(&first.kind) == ServiceOverviewTopic::Cpu {
+                ""
+            } else {
+                ", but no CPU time"
+            };
             report.summary =
                 format!("The request has samples in {}{mostly}.", format_count_with_noun(services.len(), "service"));
         }
@@ -108,14 +119,18 @@ impl Querier {
                 report.trace_id = hex::encode(key.trace_id);
             }
             let sum = sum_of(dots);
-            let total = Reading { sum, value_unit: sample_unit_of(&source.kind.types[0]), ..Reading::default() };
+            let total = AggregatedProfileValue {
+                sum,
+                value_unit: sample_unit_of(&source.kind.types[0]),
+                ..AggregatedProfileValue::default()
+            };
             let mut functions = source.sum_functions(&total).await?;
             functions.truncate(FUNCTIONS_MAX);
             let mut to = source.destination();
             to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
-            let pod = LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS)
+            let pod = LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS)
                 .find_map(|name| Some((name, largest.labels.get(name)?)));
-            report.parts.push(TracePart {
+            report.parts.push(TraceSamplesInService {
                 title: source.title(),
                 endpoint: ENDPOINT_LABELS
                     .iter()
@@ -125,7 +140,7 @@ impl Querier {
                 pod: pod.map(|(_, pod)| pod.to_owned()).unwrap_or_default(),
                 span_id: span.map(|key| hex::encode(key.span_id.to_le_bytes())).unwrap_or_default(),
                 first_ms,
-                text: format_rate_or_amount(sum as f64, &total.value_unit),
+                text: format_rate_or_amount_with_unit(sum as f64, &total.value_unit),
                 functions,
                 to,
             });
@@ -149,7 +164,7 @@ impl Querier {
         let mut dots = Vec::new();
         for selection in source.selections() {
             let query = HeatmapQuery { selection, group_by: Vec::new(), step_ms: 1, kind, labels: true };
-            let groups: Vec<HeatmapDots> = self.execute(caller, PartialQuery::Heatmap(query)).await?;
+            let groups: Vec<HeatmapDotsForGroupByValues> = self.execute(caller, PartialQuery::Heatmap(query)).await?;
             dots.extend(groups.into_iter().flat_map(|group| group.dots).filter(|dot| dot.value != 0));
         }
         Ok(dots)
@@ -161,22 +176,23 @@ impl Querier {
         &self,
         caller: &Caller,
         sources: &[KindProfiles<'_>],
-        selection: &Selection,
-    ) -> Result<Vec<Selection>, StatusError> {
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
         let name = label_name::SERVICE_NAME.to_owned();
         let query = PartialQuery::LabelValues { selection: selection.clone(), name };
         let mut services: BTreeSet<String> = self.execute(caller, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();
-            let waiting =
-                Vec::from_iter(sources.iter().filter(|source| Topic::from_kind(&source.kind) == Topic::Waiting));
+            let waiting = Vec::from_iter(sources.iter().filter(|source| {
+                ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
+            }));
             for source in &waiting {
                 let groups = source.read_groups(label_name::SERVICE_NAME).await?;
                 let largest = groups.into_iter().take((SERVICES_MAX / waiting.len()).max(1));
                 services.extend(largest.flat_map(|group| group.labels.into_values()));
             }
         }
-        let select = |service: &String| Selection {
+        let select = |service: &String| ProfileSelectionCriteria {
             selector: selection.selector.clone().with_equal(label_name::SERVICE_NAME, service),
             ..selection.clone()
         };
@@ -184,12 +200,19 @@ impl Querier {
     }
 
     /// Adds the functions in which one service waited. If the service does not record waiting time, it adds advice on how to enable that.
-    async fn add_waits(&self, caller: &Caller, place: &Selection, report: &mut TraceReport) -> Result<(), StatusError> {
+    async fn add_waits(
+        &self,
+        caller: &Caller,
+        place: &ProfileSelectionCriteria,
+        report: &mut TraceReport,
+    ) -> Result<(), StatusError> {
         let (mut sources, missing) = self.list_sources(caller, place).await?;
-        report.missing.extend(missing.into_iter().filter(|kind| kind.topic == Topic::Waiting));
+        report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ServiceOverviewTopic::Waiting));
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
-        sources
-            .retain(|source| Topic::from_kind(&source.kind) == Topic::Waiting || has_wall && source.kind.name == "cpu");
+        sources.retain(|source| {
+            ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
+                || has_wall && source.kind.name == "cpu"
+        });
         let mut measured = Vec::new();
         for source in &sources {
             measured.push(source.measure_without_idle_threads(None).await?);
@@ -199,7 +222,7 @@ impl Querier {
     }
 }
 
-fn select_service(selection: &Selection, service: &str) -> Selection {
+fn select_service(selection: &ProfileSelectionCriteria, service: &str) -> ProfileSelectionCriteria {
     let whole = widen_to_service(selection);
-    Selection { selector: whole.selector.with_equal(label_name::SERVICE_NAME, service), ..whole }
+    ProfileSelectionCriteria { selector: whole.selector.with_equal(label_name::SERVICE_NAME, service), ..whole }
 }

@@ -7,10 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use flamelake_catalog::{ListedService, Ulid};
+use flamelake_catalog::{ServiceWithProfileTypes, Ulid};
 use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats};
-use flamelake_model::service_list::{derive_labels, labels_answerable_from_metadata};
+use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
+use flamelake_model::service_list::{
+    derive_labels_from_service_and_profile_type, requested_labels_if_answerable_from_service_list,
+};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
 
@@ -26,7 +28,7 @@ impl Plan {
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
-            match labels_answerable_from_metadata(&query) {
+            match requested_labels_if_answerable_from_service_list(&query) {
                 Some(names) => self.list_services(catalog, &query, names).await?,
                 None => self.count_rows(catalog, &query, samples_max).await,
             }
@@ -52,7 +54,7 @@ impl Plan {
             && let Some(partition_list) = partition_lists.next().await
         {
             for part in partition_list.as_deref().unwrap_or_default() {
-                let ListedService { name, profile_types } = &*part.service;
+                let ServiceWithProfileTypes { name, profile_types } = &*part.service;
                 let own = filter.work.rows(part.profiles, part.samples);
                 rows += filter.rows_in(name, profile_types, part.min_time_ns, part.max_time_ns, own);
             }
@@ -93,7 +95,7 @@ impl Plan {
         let names = names.to_vec();
         let wants_values = matches!(query, PartialQuery::LabelValues { .. });
         let result = run_blocking(move || list(&services, &names, wants_values)).await??;
-        self.catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
+        self.catalog_answer = Some(PartialResultWithStats { result, stats: QueryStats::default() });
         self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
         self.gateways.take_if(|gateways| gateways.blocks.is_empty());
         Ok(())
@@ -117,15 +119,19 @@ impl Plan {
 }
 
 fn list(
-    services: &HashSet<Arc<ListedService>>,
+    services: &HashSet<Arc<ServiceWithProfileTypes>>,
     names: &[String],
     wants_values: bool,
 ) -> Result<PartialResult, StatusError> {
     let mut sets = BTreeSet::new();
     for service in services {
-        let all = service.profile_types.iter().map(|id| derive_labels(&service.name, id, names));
+        let all = service
+            .profile_types
+            .iter()
+            .map(|id| derive_labels_from_service_and_profile_type(&service.name, id, names));
         sets.extend(all.filter(|set| !set.is_empty()));
-        ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes()).check_labels(sets.len())?;
+        ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes())
+            .check_label_count(sets.len())?;
     }
     if !wants_values {
         return Ok(PartialResult::LabelSets(sets));

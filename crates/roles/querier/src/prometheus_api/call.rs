@@ -5,20 +5,22 @@ use std::time::Duration;
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_promql::document::to_json_string;
-use flamelake_promql::{DEFAULT_LOOKBACK_MS, DurationMsDisplay, EvaluationTimes, Query, QueryRequest};
-use flamelake_rpc::Tenancy;
+use flamelake_promql::{
+    DEFAULT_LOOKBACK_MS, DurationMsDisplay, EvaluationTimes, ParsedPromqlQuery, PromqlEvaluationRequest,
+};
+use flamelake_rpc::TenancyMode;
 use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode, header};
 
 use super::params::Params;
 use crate::Querier;
-use crate::service::{AnswerWithExclusions, Caller};
+use crate::service::{AnswerWithMissingDataList, Caller};
 
 /// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]
 pub(super) struct Prometheus {
     pub(super) querier: Querier,
-    tenancy: Tenancy,
+    tenancy: TenancyMode,
 }
 
 /// The caller and the parameters of one request.
@@ -36,7 +38,7 @@ pub(super) struct ApiError {
 }
 
 impl Prometheus {
-    pub(super) fn new(querier: Querier, tenancy: Tenancy) -> Self {
+    pub(super) fn new(querier: Querier, tenancy: TenancyMode) -> Self {
         Self { querier, tenancy }
     }
 
@@ -56,7 +58,7 @@ impl Prometheus {
         call: &ApiRequest,
         method: &'static str,
         work: BoxFuture<'_, Result<T, StatusError>>,
-    ) -> Result<AnswerWithExclusions<T>, ApiError> {
+    ) -> Result<AnswerWithMissingDataList<T>, ApiError> {
         let timeout = call.params.duration("timeout")?;
         let mut begun = false;
         let begin = async {
@@ -85,10 +87,10 @@ impl Prometheus {
     pub(super) fn build_request(
         &self,
         call: &ApiRequest,
-        query: Query,
+        query: ParsedPromqlQuery,
         steps: EvaluationTimes,
         instant: bool,
-    ) -> Result<QueryRequest, ApiError> {
+    ) -> Result<PromqlEvaluationRequest, ApiError> {
         let lookback_ms = call.params.duration("lookback_delta")?.filter(|ms| *ms > 0).unwrap_or(DEFAULT_LOOKBACK_MS);
         let length = self.querier.limits(&call.caller).length;
         let range_ms_max = i64::try_from(length.as_millis()).unwrap_or(i64::MAX);
@@ -100,7 +102,7 @@ impl Prometheus {
             ))
             .into());
         }
-        Ok(QueryRequest {
+        Ok(PromqlEvaluationRequest {
             query,
             steps,
             instant,

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse as _, Response};
 use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
 use flamelake_promql::document::FloatWithoutExponent;
-use flamelake_promql::{self as promql, EvaluationTimes, Query, execution_error};
+use flamelake_promql::{self as promql, EvaluationTimes, ParsedPromqlQuery, promql_execution_error};
 use http::{HeaderMap, header};
 
 use super::call::{ApiError, Prometheus};
@@ -19,7 +19,7 @@ use super::params::invalid;
 use super::source::ProfileSource;
 use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::AnswerWithExclusions;
+use crate::service::AnswerWithMissingDataList;
 
 /// The value of a sample, and its timestamp if it has one.
 type Sample = (f64, Option<i64>);
@@ -36,7 +36,7 @@ pub(super) async fn federate(
     let steps = EvaluationTimes::single(state.querier.now().0.0);
     let mut requests = Vec::new();
     for text in call.params.all("match[]") {
-        let query = promql::parse(text).map_err(|error| invalid("match[]", &error.message))?;
+        let query = promql::parse_promql_query(text).map_err(|error| invalid("match[]", &error.message))?;
         requests.push(state.build_request(&call, query, steps, true)?);
     }
     let source = ProfileSource::new(&state.querier, &call.caller);
@@ -53,7 +53,8 @@ pub(super) async fn federate(
         }
         Ok(samples)
     };
-    let AnswerWithExclusions { value: samples, excluded } = state.run(&call, "promql-federate", Box::pin(work)).await?;
+    let AnswerWithMissingDataList { value: samples, excluded } =
+        state.run(&call, "promql-federate", Box::pin(work)).await?;
     let accepted = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let utf8 = accepted.replace(' ', "").contains("escaping=allow-utf-8");
     let kind = if utf8 {
@@ -70,11 +71,11 @@ pub(super) async fn federate(
 }
 
 /// Converts the results of a PromQL query to a map by metric name and labels. Fails if a result has no metric name.
-fn named(query: &Query, found: Vec<promql::InstantSample>) -> Result<Samples, StatusError> {
+fn named(query: &ParsedPromqlQuery, found: Vec<promql::InstantSample>) -> Result<Samples, StatusError> {
     let named = |sample: promql::InstantSample| {
         let promql::InstantSample { name, labels, value, time_ms } = sample;
         let name = name.ok_or_else(|| {
-            execution_error(format!(
+            promql_execution_error(format!(
                 "the result of {query} has no name: set a metric name, for example with label_replace({query}, \"__name__\", \"my_metric\", \"\", \"\")"
             ))
         })?;

@@ -9,8 +9,8 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_promql::document::{PrometheusResponseData, to_json_string};
-use flamelake_promql::{self as promql, EvaluationTimes, parse};
-use flamelake_rpc::Tenancy;
+use flamelake_promql::{self as promql, EvaluationTimes, parse_promql_query};
+use flamelake_rpc::TenancyMode;
 use http::{HeaderMap, header};
 use tower_http::compression::CompressionLayer;
 
@@ -24,7 +24,7 @@ use crate::Querier;
 use crate::merge::run_blocking;
 use crate::range_cut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::AnswerWithExclusions;
+use crate::service::AnswerWithMissingDataList;
 
 /// The maximum size of a form body.
 const FORM_BYTES_MAX: usize = 1 << 20;
@@ -33,7 +33,7 @@ const API_VERSION: &str = "3.0.0";
 
 impl Querier {
     /// Returns the routes of the Prometheus HTTP API.
-    pub(crate) fn prometheus(&self, tenancy: Tenancy) -> Router {
+    pub(crate) fn prometheus(&self, tenancy: TenancyMode) -> Router {
         let state = Arc::new(Prometheus::new(self.clone(), tenancy));
         Router::new()
             .route("/prometheus/api/v1/query", get(query).post(query))
@@ -121,11 +121,11 @@ async fn evaluate(
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
     // Parse first, so that an invalid query takes no slot in the queue.
-    let query = parse(call.params.get("query")).map_err(query_param_error)?;
+    let query = parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
     let request = state.build_request(call, query, steps, instant)?;
     let source = ProfileSource::new(&state.querier, &call.caller);
     let work = promql::evaluate_to_json(&source, request, limit);
-    let AnswerWithExclusions { value: PrometheusResponseData { data, is_cut }, excluded } =
+    let AnswerWithMissingDataList { value: PrometheusResponseData { data, is_cut }, excluded } =
         state.run(call, method, Box::pin(work)).await?;
     Ok(answer(&data, &excluded, is_cut, source.warnings()))
 }
@@ -178,11 +178,11 @@ async fn series(
 
 async fn list_response(
     call: &ApiRequest,
-    strings: AnswerWithExclusions<Vec<String>>,
+    strings: AnswerWithMissingDataList<Vec<String>>,
     write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let AnswerWithExclusions { value: strings, excluded } = strings;
+    let AnswerWithMissingDataList { value: strings, excluded } = strings;
     let is_cut = strings.len() > limit;
     let encode = move || {
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();
@@ -216,7 +216,7 @@ async fn format_query(
     form: Bytes,
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &form)?;
-    let query = parse(call.params.get("query")).map_err(query_param_error)?;
+    let query = parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
     Ok(document(&to_json_string(&query.to_string())))
 }
 
@@ -228,7 +228,7 @@ async fn query_exemplars(
     form: Bytes,
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &form)?;
-    parse(call.params.get("query")).map_err(query_param_error)?;
+    parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
     Ok(document("[]"))
 }
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{EvaluationTimes, LabelProjection, RangeSeries, SampleLoadRequest, SampleUsage, document};
+use flamelake_promql::{EvaluationTimes, LabelsToKeep, RangeSeries, SampleLoadRequest, SelectorSampleUsage, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -41,7 +41,7 @@ impl MetadataQuery {
         &self,
         querier: &Querier,
         caller: &Caller,
-    ) -> Result<Option<Vec<(SelectedMetric, Selection)>>, StatusError> {
+    ) -> Result<Option<Vec<(SelectedMetric, ProfileSelectionCriteria)>>, StatusError> {
         let Some(range) = querier.checked_range(caller, self.start, self.end).await? else { return Ok(None) };
         let mut all = Vec::new();
         for selector in &self.selectors {
@@ -54,7 +54,7 @@ impl MetadataQuery {
     }
 }
 
-fn with_selection(selected: SelectedMetric, range: TimeRange) -> (SelectedMetric, Selection) {
+fn with_selection(selected: SelectedMetric, range: TimeRange) -> (SelectedMetric, ProfileSelectionCriteria) {
     let selection = selection_of(&selected, range);
     (selected, selection)
 }
@@ -88,7 +88,7 @@ pub(crate) async fn values(
     for (selected, selection) in request.selected(querier, caller).await?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() && name == FUNCTION {
-            let labels = LabelProjection::Only(vec![FUNCTION.to_owned()]);
+            let labels = LabelsToKeep::Only(vec![FUNCTION.to_owned()]);
             let found = load_function_series(querier, caller, selected, selection.range, labels).await?;
             values.extend(found.iter().map(|series| series.labels.value_or_empty(FUNCTION).to_owned()));
             continue;
@@ -120,7 +120,7 @@ pub(crate) async fn series(
     for (selected, selection) in request.selected(querier, caller).await?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() {
-            let found = load_function_series(querier, caller, selected, selection.range, LabelProjection::All).await?;
+            let found = load_function_series(querier, caller, selected, selection.range, LabelsToKeep::All).await?;
             sets = extended(sets, found.into_iter().map(move |series| (metric.name(), series.labels))).await?;
             continue;
         }
@@ -150,7 +150,7 @@ async fn load_function_series(
     caller: &Caller,
     selected: SelectedMetric,
     range: TimeRange,
-    labels: LabelProjection,
+    labels: LabelsToKeep,
 ) -> Result<Vec<RangeSeries>, StatusError> {
     // The loader always reads one extra time bucket before the range. Use several short buckets instead of one long one, so that it reads
     // little extra data.
@@ -164,7 +164,7 @@ async fn load_function_series(
         until: end,
         bucket_ms,
         ends: EvaluationTimes::single(end),
-        usage: SampleUsage::default(),
+        usage: SelectorSampleUsage::default(),
     };
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }

@@ -5,7 +5,7 @@
 
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
-use flamelake_promql::execution_error;
+use flamelake_promql::promql_execution_error;
 
 /// The label that holds the profile type.
 pub(crate) const PROFILE_TYPE: &str = "profile_type";
@@ -122,7 +122,7 @@ pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<SelectedMetric>, Status
     let metrics: Vec<Metric> = Metric::ALL.into_iter().filter(named).collect();
     if let Some(metric) = metrics.first().filter(|_| !says_which && metrics.iter().all(|metric| metric.has_function()))
     {
-        return Err(execution_error(format!(
+        return Err(promql_execution_error(format!(
             "{} needs a matcher that says which functions to read, such as {{function=\"main.work\"}} or {{function=~\"main\\\\..+\"}}, \
              because there are too many functions to return all of them",
             metric.name()
@@ -142,7 +142,7 @@ fn select_metric(matchers: &[Matcher], metric: Metric) -> Result<SelectedMetric,
         match matcher.name() {
             label_name::NAME => {}
             FUNCTION if metric.has_function() => function.push(matcher.clone()),
-            name => stored.push(matcher.renamed(metric.stored_name(name))),
+            name => stored.push(matcher.with_label_name(metric.stored_name(name))),
         }
     }
     Ok(SelectedMetric { metric, selector: Selector::from_matchers(stored), function })

@@ -10,10 +10,12 @@ mod states;
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery};
+use flamelake_model::query::{
+    ExemplarKind, PartialQuery, PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+};
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
-    LabelProjection, RangeSeries, SampleLoadRequest, SeriesSource, ValueKind, WindowPointRule, check_sample_limit,
+    LabelsToKeep, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, SeriesSource, ValueKind, check_sample_limit,
 };
 use parking_lot::Mutex;
 
@@ -140,7 +142,7 @@ impl<'a> ProfileSource<'a> {
         &self,
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         names: &[(String, String)],
     ) -> Result<Vec<RangeSeries>, StatusError> {
         if selected.metric.has_function() {
@@ -176,7 +178,7 @@ impl<'a> ProfileSource<'a> {
     /// reason is that the first bucket of a storage query includes its start time, whereas PromQL buckets do not.
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
-    fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<Selection> {
+    fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<ProfileSelectionCriteria> {
         RangeCut::check(load.after, load.until, self.querier.now().0, &self.limits());
         let lookback = self.limits().lookback;
         let mut after = load.after;
@@ -200,20 +202,20 @@ impl<'a> ProfileSource<'a> {
         &self,
         metric: Metric,
         load: &SampleLoadRequest,
-        selection: &Selection,
+        selection: &ProfileSelectionCriteria,
         known: BTreeSet<String>,
     ) -> Result<Vec<(String, String)>, StatusError> {
         let mut names: Vec<(String, String)> = match &load.labels {
-            LabelProjection::Only(shown) => {
+            LabelsToKeep::Only(shown) => {
                 let stored = shown.iter().filter(|name| !metric.is_function_label(name));
                 let stored = stored.map(|name| (metric.stored_name(name).to_owned(), name.clone()));
                 stored.filter(|(stored, _)| metric.exposed_name(stored).is_some()).collect()
             }
-            LabelProjection::All | LabelProjection::AllBut(_) => {
+            LabelsToKeep::All | LabelsToKeep::AllBut(_) => {
                 let found: BTreeSet<String> =
                     self.querier.execute(self.caller, PartialQuery::LabelNames(selection.clone())).await?;
                 let unwanted = match &load.labels {
-                    LabelProjection::AllBut(names) => names.as_slice(),
+                    LabelsToKeep::AllBut(names) => names.as_slice(),
                     _ => &[],
                 };
                 let shown =
@@ -234,12 +236,12 @@ impl<'a> ProfileSource<'a> {
 }
 
 /// Builds the selection of the profiles that a selector matches within a range.
-pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> Selection {
+pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> ProfileSelectionCriteria {
     let types = selected.selector.matchers().iter().filter(|matcher| matcher.name() == label_name::PROFILE_TYPE);
     let exact = types.filter(|matcher| matcher.op() == flamelake_model::selector::MatchOp::Equal);
     // An exact profile type lets the planner skip the blocks that lack it.
     let profile_type = exact.filter_map(|matcher| ProfileType::parse(matcher.value()).ok()).next();
-    Selection { profile_type, selector: selected.selector.clone(), range }
+    ProfileSelectionCriteria { profile_type, selector: selected.selector.clone(), range }
 }
 
 /// Converts a time series from ingesters and store-gateways to a PromQL series. Points at or before the timestamp `first` are dropped.
@@ -250,6 +252,6 @@ fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, f
         name: Some(metric.name().into()),
         labels: Labels::from_pairs(labels),
         points: points.map(|point| (point.timestamp.0, point.sum as f64)).collect(),
-        layout: WindowPointRule::Samples,
+        layout: PointsInTimeWindowRule::Samples,
     }
 }

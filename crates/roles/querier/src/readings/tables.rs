@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::function_table::{FunctionTable, count_services};
-use flamelake_analysis::reading::{Note, TimeSteps};
-use flamelake_analysis::report::Report;
+use flamelake_analysis::function_table::{FunctionCostTable, add_service_counts_to_rows};
+use flamelake_analysis::reading::{QueryResultCaveat, TimeSteps};
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::step_costs::CostsByTimeStep;
 use flamelake_analysis::totals::IncludedSamples;
 use flamelake_analysis::weighted_tree::tree_to_flame_graph;
-use flamelake_model::function_series::{FunctionSelector, FunctionSeries, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
@@ -17,7 +17,7 @@ use flamelake_model::stack_filter::{FrameGranularity, FramePosition};
 use flamelake_model::{ProfileId, StatusError, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
-use super::{CheckedReadings, Part, rows_left_out};
+use super::{CheckedReadings, OptionalReportPart, rows_left_out};
 use crate::budget::ChargedTree;
 use crate::functions::check_values;
 use crate::merge::run_blocking;
@@ -50,7 +50,7 @@ pub(super) struct TableReader<'a> {
     is_of_spans: bool,
     /// A cached table of the costs of all functions, or of all source lines. [`Self::read_kept_samples`] sets it, so that later parts of
     /// the report need not query the table again.
-    table: Option<(Rows, (FunctionTable, MemoryReservation))>,
+    table: Option<(Rows, (FunctionCostTable, MemoryReservation))>,
 }
 
 impl<'a> TableReader<'a> {
@@ -80,9 +80,10 @@ impl<'a> TableReader<'a> {
         }
         // If the report needs a table of all functions anyway, read it now. Its sum is the cost of the matching samples, which saves a
         // separate query.
-        let has_all =
-            (input.has(Part::Functions) && query.functions == FunctionSelector::All) || input.has(Part::Packages);
-        let complete = has_all.then_some(Rows::Functions).or(input.has(Part::Places).then_some(Rows::Positions));
+        let has_all = (input.has(OptionalReportPart::Functions) && query.functions == FunctionSelector::All)
+            || input.has(OptionalReportPart::Packages);
+        let complete =
+            has_all.then_some(Rows::Functions).or(input.has(OptionalReportPart::Places).then_some(Rows::Positions));
         let mut known = None;
         if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
             let (table, charge) = self.read_table(rows, &FunctionSelector::All).await?;
@@ -103,7 +104,7 @@ impl<'a> TableReader<'a> {
         &mut self,
         rows: Rows,
         which: &FunctionSelector,
-    ) -> Result<(FunctionTable, MemoryReservation), StatusError> {
+    ) -> Result<(FunctionCostTable, MemoryReservation), StatusError> {
         if let Some((_, table)) = self.table.take_if(|known| known.0 == rows && *which == FunctionSelector::All) {
             return Ok(table);
         }
@@ -119,12 +120,12 @@ impl<'a> TableReader<'a> {
     /// Adds the tables of functions and packages, and the series of the listed functions.
     pub(super) async fn add_functions(
         &mut self,
-        report: &mut Report,
+        report: &mut AggregatedProfileReport,
         steps_per_round: usize,
     ) -> Result<(), StatusError> {
         let input = self.checked.input;
-        let with_functions = input.has(Part::Functions) || input.has(Part::FunctionSeries);
-        let with_packages = input.has(Part::Packages);
+        let with_functions = input.has(OptionalReportPart::Functions) || input.has(OptionalReportPart::FunctionSeries);
+        let with_packages = input.has(OptionalReportPart::Packages);
         if !with_functions && !with_packages {
             return Ok(());
         }
@@ -153,11 +154,11 @@ impl<'a> TableReader<'a> {
 
         let listed: BTreeSet<String> = report.functions.iter().map(|row| row.function.clone()).collect();
         counted.extend(listed.iter().cloned());
-        if input.has(Part::FunctionSeries) && !listed.is_empty() {
+        if input.has(OptionalReportPart::FunctionSeries) && !listed.is_empty() {
             check_values(listed.len(), "functions", report.timestamps.len())?;
             let (costs, _charge) = self.selection.step_costs(listed, &[], self.steps).await?;
             report.functions.iter_mut().for_each(|row| {
-                costs.fill_function_series(row, &report.series, input.has(Part::Sums), steps_per_round)
+                costs.fill_function_series(row, &report.series, input.has(OptionalReportPart::Sums), steps_per_round)
             });
         }
         self.add_services(report, counted).await
@@ -165,7 +166,11 @@ impl<'a> TableReader<'a> {
 
     /// Counts the services that run each listed function and package. It reads a few services at a time, so that memory does not grow with
     /// the number of services.
-    async fn add_services(&mut self, report: &mut Report, functions: BTreeSet<String>) -> Result<(), StatusError> {
+    async fn add_services(
+        &mut self,
+        report: &mut AggregatedProfileReport,
+        functions: BTreeSet<String>,
+    ) -> Result<(), StatusError> {
         if functions.is_empty() {
             return Ok(());
         }
@@ -179,18 +184,18 @@ impl<'a> TableReader<'a> {
         let functions =
             if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
         for services in services.chunks(per_query) {
-            let add = |all: &mut FunctionSeries, part, _| {
+            let add = |all: &mut FunctionSeriesResult, part, _| {
                 all.merge(part);
                 all.functions.len() * FUNCTION_BYTES
             };
             let some = self.unweighted.restrict_to_services(services)?;
             let group_by = [label_name::SERVICE_NAME.to_owned()];
             let (sums, _charge) =
-                some.fold_series(functions.clone(), &group_by, None, FunctionSeries::default(), add).await?;
+                some.fold_series(functions.clone(), &group_by, None, FunctionSeriesResult::default(), add).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = run_blocking(move || {
-                count_services(&sums, &mut functions, &mut packages);
+                add_service_counts_to_rows(&sums, &mut functions, &mut packages);
                 (functions, packages)
             })
             .await?;
@@ -199,9 +204,10 @@ impl<'a> TableReader<'a> {
     }
 
     /// Adds the callers, the callees and the flame graph.
-    pub(super) async fn add_calls(&mut self, report: &mut Report) -> Result<(), StatusError> {
+    pub(super) async fn add_calls(&mut self, report: &mut AggregatedProfileReport) -> Result<(), StatusError> {
         let [with_callers, with_callees, with_tree] =
-            [Part::Callers, Part::Callees, Part::Tree].map(|part| self.checked.input.has(part));
+            [OptionalReportPart::Callers, OptionalReportPart::Callees, OptionalReportPart::Tree]
+                .map(|part| self.checked.input.has(part));
         // Try to read only the visible nodes of the flame graph. If that is not possible, the whole tree is read below.
         if with_tree {
             report.tree = self.selection.top_k(self.checked.max_nodes, report.total.sum).await?;
@@ -231,7 +237,7 @@ impl<'a> TableReader<'a> {
         if report.callers.iter().chain(&report.callees).any(|row| row.other) {
             let text =
                 format!("Only the {} costliest calls are listed; the rest is summed up as \"other\".", limits.rows);
-            report.notes.push(Note::new("rows_left_out", text));
+            report.notes.push(QueryResultCaveat::new("rows_left_out", text));
         }
         if let Some((tree, scale)) = scaled {
             let max_nodes = self.checked.max_nodes;
@@ -242,8 +248,10 @@ impl<'a> TableReader<'a> {
     }
 
     /// Adds the lines of one function, and the costliest line of every function.
-    pub(super) async fn add_lines(&mut self, report: &mut Report) -> Result<(), StatusError> {
-        if let Some(function) = self.checked.focus.as_deref().filter(|_| self.checked.input.has(Part::Lines)) {
+    pub(super) async fn add_lines(&mut self, report: &mut AggregatedProfileReport) -> Result<(), StatusError> {
+        if let Some(function) =
+            self.checked.focus.as_deref().filter(|_| self.checked.input.has(OptionalReportPart::Lines))
+        {
             let (table, _charge) = self
                 .read_table(Rows::Positions, &FunctionSelector::Regex(FramePosition::regex_for_function(function)?))
                 .await?;
@@ -251,10 +259,10 @@ impl<'a> TableReader<'a> {
             report.lines = lines;
             report.notes.extend(note);
         }
-        if self.checked.input.has(Part::Places) {
+        if self.checked.input.has(OptionalReportPart::Places) {
             let (table, _charge) = self.read_table(Rows::Positions, &FunctionSelector::All).await?;
             let limit = self.checked.input.limit;
-            report.places = run_blocking(move || table.find_hottest_lines(limit)).await?;
+            report.places = run_blocking(move || table.find_hottest_line_per_function(limit)).await?;
         }
         Ok(())
     }

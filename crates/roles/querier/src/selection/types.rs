@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
-    MeasurementKind, find_missing_profile_type, group_types_by_measurement, is_preferred_duplicate,
-    is_related_measurement, is_same_measurement, most_common_profile_type, resolve_profile_types,
-    warn_if_memory_means_allocations,
+    MeasurementKind, group_types_by_measurement, is_preferred_over_duplicate_type, is_related_measurement,
+    is_same_measurement, most_common_profile_type, resolve_profile_types, usual_profile_type_if_kind_is_missing,
+    warning_if_memory_resolved_to_allocations,
 };
-use flamelake_analysis::reading::{Measure, Note, Readings};
-use flamelake_analysis::report::{KindList, KindRow};
+use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
+use flamelake_analysis::report::{MeasurementKindList, MeasurementKindRow};
 use flamelake_analysis::type_name::sample_unit_of;
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileType, StatusError, is_snapshot_type, label_name};
 
@@ -25,12 +25,12 @@ pub(crate) const ANY_TYPE: &str = "::::";
 #[derive(Debug)]
 pub(crate) struct StoredSelections {
     /// One selection per stored profile type. Never empty.
-    pub(crate) selections: Vec<Selection>,
+    pub(crate) selections: Vec<ProfileSelectionCriteria>,
     /// Whether the requested name, such as `cpu`, matched a stored profile type. If not, `selections` has one entry, for the type that this
     /// name most commonly stands for.
     pub(crate) is_stored: bool,
     /// Notes for the user, for example about related profile types that are not included.
-    pub(crate) notes: Vec<Note>,
+    pub(crate) notes: Vec<QueryResultCaveat>,
 }
 
 /// The profile types that occur in a selection.
@@ -53,7 +53,7 @@ impl StoredTypes {
 
     /// Returns a note for the user if the selection has other profile types that measure the same thing as those in `read`, or something
     /// related. The note says that these types are not included.
-    fn left_out(&self, read: &[String]) -> Option<Note> {
+    fn left_out(&self, read: &[String]) -> Option<QueryResultCaveat> {
         let covered: BTreeSet<&String> = read.iter().flat_map(|id| self.services_of(id)).collect();
         let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
             let has_others = || services.iter().any(|service| !covered.contains(service));
@@ -67,7 +67,7 @@ impl StoredTypes {
                 join_first_names(&missed)
             )
         };
-        (!missed.is_empty()).then(|| Note::new("other_types", text()))
+        (!missed.is_empty()).then(|| QueryResultCaveat::new("other_types", text()))
     }
 }
 
@@ -77,16 +77,18 @@ impl Querier {
         &self,
         caller: &Caller,
         name: &str,
-        selection: &Selection,
+        selection: &ProfileSelectionCriteria,
     ) -> Result<StoredSelections, StatusError> {
         let stored = self.stored_types(caller, selection).await?;
-        let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
+        let typed = |profile_type| ProfileSelectionCriteria { profile_type: Some(profile_type), ..selection.clone() };
         // A profile type ID has five parts separated by colons, and can have a sixth. Parsing and formatting it drops the sixth.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
         // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
         // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
         // return its allocations instead.
-        if let Some(id) = find_missing_profile_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
+        if let Some(id) =
+            usual_profile_type_if_kind_is_missing(&name, &stored.ids()).filter(|_| !stored.services.is_empty())
+        {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
@@ -96,17 +98,21 @@ impl Querier {
         if ids.is_empty() {
             let kinds = group_types_by_measurement(&stored.ids());
             let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
-            let notes = (!kinds.is_empty()).then(|| Note::new("other_types", text())).into_iter().collect();
+            let notes =
+                (!kinds.is_empty()).then(|| QueryResultCaveat::new("other_types", text())).into_iter().collect();
             return Ok(StoredSelections { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes });
         }
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
-        notes.extend(warn_if_memory_means_allocations(&name, &ids).map(|text| Note::new("other_types", text)));
-        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(Note::for_estimated_stacks));
+        notes.extend(
+            warning_if_memory_resolved_to_allocations(&name, &ids)
+                .map(|text| QueryResultCaveat::new("other_types", text)),
+        );
+        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
-            for preferred in ids.iter().filter(|preferred| is_preferred_duplicate(preferred, id)) {
+            for preferred in ids.iter().filter(|preferred| is_preferred_over_duplicate_type(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
@@ -121,7 +127,7 @@ impl Querier {
                 "{id} is left out for {}: the same processes store this measurement under another type too.",
                 join_first_names(&repeated)
             );
-            notes.push(Note::new("other_types", text));
+            notes.push(QueryResultCaveat::new("other_types", text));
             if stored.services_of(id).any(|service| !repeated.contains(service)) {
                 selections.push(restrict_to_services(&whole, MatchOp::MatchesNot, &repeated)?);
             }
@@ -136,7 +142,7 @@ impl Querier {
         selector: &str,
         start: i64,
         end: i64,
-    ) -> Result<KindList, StatusError> {
+    ) -> Result<MeasurementKindList, StatusError> {
         let selection =
             self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
         let (stored, declared) = match &selection {
@@ -147,41 +153,54 @@ impl Querier {
         };
         let row = |MeasurementKind { name, types }: MeasurementKind| {
             let are_states = types.iter().any(|id| is_snapshot_type(id) || declared.contains(id));
-            let measure = if are_states { Measure::Average } else { Measure::Rate };
-            KindRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
+            let measure = if are_states { AggregationMethod::Average } else { AggregationMethod::Rate };
+            MeasurementKindRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
         let kinds = group_types_by_measurement(&stored.ids()).into_iter().map(row).collect();
         let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
-        Ok(KindList { kinds, notes })
+        Ok(MeasurementKindList { kinds, notes })
     }
 
     /// Lists the custom profile types that their clients have declared to be gauges, like memory in use. Label queries do not return that
     /// declaration, so this function reads the pushes of each type that may have it.
-    async fn declared_states(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
+    async fn declared_states(
+        &self,
+        caller: &Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Vec<String>, StatusError> {
         let declares =
             Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
-        let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
+        let selection =
+            ProfileSelectionCriteria { selector: selection.selector.clone().and(declares), ..selection.clone() };
         let candidates = self.stored_types(caller, &selection).await?;
         let mut states = Vec::new();
         for id in candidates.ids().into_iter().filter(|id| !is_snapshot_type(id)) {
-            let typed = Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
-            if self.read_coverage_of(caller, typed).await?.total().measure == Measure::Average {
+            let typed = ProfileSelectionCriteria { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
+            if self.read_coverage_of(caller, typed).await?.total().measure == AggregationMethod::Average {
                 states.push(id);
             }
         }
         Ok(states)
     }
 
-    async fn read_coverage_of(&self, caller: &Caller, selection: Selection) -> Result<Readings, StatusError> {
+    async fn read_coverage_of(
+        &self,
+        caller: &Caller,
+        selection: ProfileSelectionCriteria,
+    ) -> Result<AggregatedProfileValues, StatusError> {
         Box::pin(self.read_coverage(caller, &CoverageInput::per_process(selection, None))).await
     }
 
-    async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<StoredTypes, StatusError> {
+    async fn stored_types(
+        &self,
+        caller: &Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
         // Ask for the label `ESTIMATED_STACKS` only if there is a selector. Without a selector and without this label, the catalog alone
         // can answer the query, and no series have to be read.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED_STACKS.to_owned()));
-        let selection = Selection { profile_type: None, ..selection.clone() };
+        let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         let mut stored = StoredTypes::default();
         for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
@@ -197,7 +216,7 @@ impl Querier {
     async fn measured_twice(
         &self,
         caller: &Caller,
-        both: [&Selection; 2],
+        both: [&ProfileSelectionCriteria; 2],
         services: &[&String],
     ) -> Result<BTreeSet<String>, StatusError> {
         let mut twice = BTreeSet::new();
@@ -227,14 +246,14 @@ impl Querier {
 /// Parses a full profile type ID. For a short name such as `cpu`, it returns the type that this name most commonly stands for.
 pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
     let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(most_common_profile_type(name)));
-    parsed.map_err(|error| StatusError::from_coded(&error))
+    parsed.map_err(|error| StatusError::from_error_with_code(&error))
 }
 
 /// Builds the notes for a range that was [shortened](Querier::range_cut), and for data that could not be read.
-pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Vec<Note> {
-    let cut = cut.map(|cut| Note::new("range_cut", cut));
+pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Vec<QueryResultCaveat> {
+    let cut = cut.map(|cut| QueryResultCaveat::new("range_cut", cut));
     let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", join_first_names(excluded));
-    cut.into_iter().chain((!excluded.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
+    cut.into_iter().chain((!excluded.is_empty()).then(|| QueryResultCaveat::new("data_left_out", text()))).collect()
 }
 
 fn ambiguous(name: &str, kinds: &[MeasurementKind]) -> StatusError {
@@ -261,10 +280,10 @@ pub(crate) fn join_first_names(names: &[impl AsRef<str>]) -> String {
 
 /// Restricts a selection to the named services if `op` is `Matches`, or to all other services if it is `MatchesNot`.
 pub(super) fn restrict_to_services(
-    selection: &Selection,
+    selection: &ProfileSelectionCriteria,
     op: MatchOp,
     services: &[impl AsRef<str>],
-) -> Result<Selection, StatusError> {
+) -> Result<ProfileSelectionCriteria, StatusError> {
     let escape = |name: &str| -> String {
         name.chars()
             .flat_map(|char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]))
@@ -272,5 +291,5 @@ pub(super) fn restrict_to_services(
     };
     let pattern = services.iter().map(|name| escape(name.as_ref())).collect::<Vec<_>>().join("|");
     let matcher = Selector::from_matchers(vec![Matcher::new(label_name::SERVICE_NAME, op, &pattern)?]);
-    Ok(Selection { selector: selection.selector.clone().and(matcher), ..selection.clone() })
+    Ok(ProfileSelectionCriteria { selector: selection.selector.clone().and(matcher), ..selection.clone() })
 }

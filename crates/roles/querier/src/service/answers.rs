@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
-use flamelake_model::coverage::PushCoverage;
+use flamelake_model::coverage::PushTimesAndSums;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_index::FunctionSearchResult;
-use flamelake_model::function_series::FunctionSeries;
-use flamelake_model::function_sums::FunctionSums;
-use flamelake_model::heatmap::HeatmapDots;
-use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, Selection, TimeSpan};
+use flamelake_model::function_series::FunctionSeriesResult;
+use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::heatmap::HeatmapDotsForGroupByValues;
+use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{GlobalTopK, TreeSet};
+use flamelake_model::top_k::{CallTreeSet, HeaviestNodesOfAllServers};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
@@ -50,20 +50,20 @@ result_payloads! {
     Tree(Tree),
     Pprof(Vec<u8>),
     TimeSeries(Vec<PartialTimeSeries>),
-    Heatmap(Vec<HeatmapDots>),
+    Heatmap(Vec<HeatmapDotsForGroupByValues>),
     TimeSpan(Option<TimeSpan>),
-    FunctionSeries(FunctionSeries),
+    FunctionSeries(FunctionSeriesResult),
     Functions(FunctionSearchResult),
-    Coverage(PushCoverage),
+    Coverage(PushTimesAndSums),
 }
 
-impl ResultPayload for TreeSet {
+impl ResultPayload for CallTreeSet {
     fn from_result(result: PartialResult) -> Option<Self> {
         result.into_tree_set()
     }
 }
 
-impl ResultPayload for FunctionSums {
+impl ResultPayload for SelfAndTotalByFunction {
     fn from_result(result: PartialResult) -> Option<Self> {
         result.into_function_sums()
     }
@@ -135,7 +135,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<v1::FlameGraph, StatusError> {
-        Ok(self.draw(caller, input, GlobalTopK::flame_graph, FlameGraph::new).await?.into())
+        Ok(self.draw(caller, input, HeaviestNodesOfAllServers::flame_graph, FlameGraph::new).await?.into())
     }
 
     /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
@@ -152,7 +152,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        of_top_k: fn(&GlobalTopK<1>) -> T,
+        of_top_k: fn(&HeaviestNodesOfAllServers<1>) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<T, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;
@@ -242,7 +242,8 @@ impl Querier {
     ) -> Result<Vec<types::HeatmapSeries>, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let groups: Vec<HeatmapDots> = self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
+        let groups: Vec<HeatmapDotsForGroupByValues> =
+            self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
         run_blocking(move || heatmap::render(&groups, &checked)).await?
     }
 
@@ -254,8 +255,8 @@ impl Querier {
                 "profile stats require exactly one tenant, but the request names {count}"
             )));
         };
-        let range = self.now().retained_range(self.tenant_limits(tenant).total_retention());
-        let selection = Selection { profile_type: None, selector: Selector::default(), range };
+        let range = self.now().retained_range(self.tenant_limits(tenant).longest_retention_period());
+        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
         let merged: Option<TimeSpan> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
         // Expired data may not have been deleted yet, but must not be visible.
         Ok(merged.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span }))

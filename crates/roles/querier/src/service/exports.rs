@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::top_k::LocalTopK;
+use flamelake_model::top_k::HeaviestNodesOfOneServer;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_pprof::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, ExpectedTruncation, PprofBuilder};
+use flamelake_pprof::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, ExpectedTruncationResult, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{Caller, Querier};
@@ -83,7 +83,7 @@ impl Querier {
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
         if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_shown_path_list()?, top_k))) {
-            let expected = ExpectedTruncation {
+            let expected = ExpectedTruncationResult {
                 total: top_k.total(),
                 threshold: top_k.smallest_shown_total(),
                 nodes: top_k.node_count(),
@@ -94,7 +94,7 @@ impl Querier {
                 if !builder.has_truncation_marker() {
                     return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
                 }
-                Ok::<_, StatusError>(builder.finish_truncation(expected).then_some((builder, charge)))
+                Ok::<_, StatusError>(builder.try_finish_truncation(expected).then_some((builder, charge)))
             };
             if let Some(cut) = run_blocking(move || finish(merged)).await?? {
                 return Ok(cut);
@@ -113,7 +113,7 @@ impl Querier {
         &self,
         caller: &Caller,
         checked: CheckedPprof,
-        shown: Option<Arc<LocalTopK>>,
+        shown: Option<Arc<HeaviestNodesOfOneServer>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };

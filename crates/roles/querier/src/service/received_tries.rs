@@ -7,7 +7,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_model::top_k::{CallTrie, QuerierCachedTries, TreeSet};
+use flamelake_model::top_k::{CallTreeSet, CallTrie, CallTriesCachedByQuerier};
 use parking_lot::Mutex;
 
 /// A least-recently-used cache of call tries (trees of call paths without values), with a size limit in bytes. It stays empty if all roles
@@ -24,18 +24,19 @@ impl ReceivedTries {
         Self { bytes_max, entries: Mutex::default() }
     }
 
-    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> QuerierCachedTries {
+    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> CallTriesCachedByQuerier {
         let entries = self.entries.lock();
-        QuerierCachedTries::from_tries(
+        CallTriesCachedByQuerier::from_tries(
             entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)),
         )
     }
 
     /// Caches the call tries of an answer that came from other processes, and evicts entries that no longer fit.
-    pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &TreeSet) {
+    pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &CallTreeSet) {
         let mut ids = HashSet::new();
-        let received =
-            trees.call_tries().filter(|trie| trie.is_from_other_process() && trie.cache_charge_bytes().is_some());
+        let received = trees
+            .call_tries()
+            .filter(|trie| trie.is_from_other_process() && trie.bytes_counted_in_querier_cache().is_some());
         let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
         if received.is_empty() {
             return;
@@ -45,7 +46,7 @@ impl ReceivedTries {
         received.into_iter().for_each(|trie| entries.push_front((tenants.to_vec(), Arc::clone(trie))));
         let mut room = self.bytes_max;
         entries.retain(|(_, trie)| {
-            let rest = trie.cache_charge_bytes().and_then(|bytes| room.checked_sub(bytes));
+            let rest = trie.bytes_counted_in_querier_cache().and_then(|bytes| room.checked_sub(bytes));
             room = rest.unwrap_or(room);
             rest.is_some()
         });
@@ -58,18 +59,18 @@ impl ReceivedTries {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::SourceTree;
+    use flamelake_model::top_k::CallTreeOfDataSource;
     use flamelake_model::tree::Tree;
 
     use super::*;
 
-    fn answer(name: &str, is_received: bool) -> TreeSet {
+    fn answer(name: &str, is_received: bool) -> CallTreeSet {
         let mut tree = Tree::new();
-        let mut trees = TreeSet::default();
+        let mut trees = CallTreeSet::default();
         tree.add(std::iter::repeat_n(name, 2000), 1);
-        let own = SourceTree::from(&tree);
+        let own = CallTreeOfDataSource::from(&tree);
         let received = Arc::new(CallTrie::decode(&own.trie().encode()).unwrap());
-        trees.add(if is_received { SourceTree::from_values(received, own.values().collect()) } else { own });
+        trees.add(if is_received { CallTreeOfDataSource::from_values(received, own.values().collect()) } else { own });
         trees
     }
 
@@ -77,12 +78,12 @@ mod tests {
     fn the_most_recently_used_tries_stay_and_only_their_tenant_names_them() {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).call_tries().next().unwrap());
-        let kept = ReceivedTries::new(2 * trie("a").cache_charge_bytes().unwrap());
+        let kept = ReceivedTries::new(2 * trie("a").bytes_counted_in_querier_cache().unwrap());
         ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
         kept.insert_from(&shop, &answer("d", false));
-        assert_eq!(kept.known_tries(&shop), QuerierCachedTries::from_tries([trie("a"), trie("c")]));
-        assert_eq!(kept.known_tries(&bank), QuerierCachedTries::default());
+        assert_eq!(kept.known_tries(&shop), CallTriesCachedByQuerier::from_tries([trie("a"), trie("c")]));
+        assert_eq!(kept.known_tries(&bank), CallTriesCachedByQuerier::default());
         kept.forget(&shop[0]);
-        assert_eq!(kept.known_tries(&shop), QuerierCachedTries::default());
+        assert_eq!(kept.known_tries(&shop), CallTriesCachedByQuerier::default());
     }
 }

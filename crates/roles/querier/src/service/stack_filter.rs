@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::OwnCodeCorrections;
+use flamelake_api::roles::OwnCodeRuleStore;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::{StatusError, label_name};
 
@@ -14,7 +14,7 @@ impl Querier {
     /// Sets where to load the rules with which tenants declare a function to be their own code or a library. Stack filters apply these
     /// rules instead of the automatic classification.
     #[must_use]
-    pub fn with_own_code_corrections(self, corrections: Arc<dyn OwnCodeCorrections>) -> Self {
+    pub fn with_user_code_classification_rules(self, corrections: Arc<dyn OwnCodeRuleStore>) -> Self {
         Self { own_code: Some(corrections), ..self }
     }
 
@@ -31,7 +31,7 @@ impl Querier {
         let selector = &query.selection().selector;
         for tenant in &caller.tenants {
             let mut own = BTreeMap::clone(&*stored.corrections(tenant).await?);
-            own.retain(|service, _| selector.may_match_label(label_name::SERVICE_NAME, service));
+            own.retain(|service, _| selector.may_match_series_with_label(label_name::SERVICE_NAME, service));
             corrections.insert(tenant.clone(), own);
         }
         Ok(corrections)

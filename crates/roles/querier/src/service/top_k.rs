@@ -7,8 +7,10 @@
 use std::sync::Arc;
 
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
-use flamelake_model::top_k::{CompleteTreeConditions, GlobalTopK, TopKOutcome, TopKRequest, TreeSet};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::top_k::{
+    CallTreeSet, ConditionsForSendingCompleteTrees, HeaviestNodesOfAllServers, HeaviestNodesRequest, TopKSearchOutcome,
+};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
 
@@ -20,13 +22,13 @@ use crate::merge::run_blocking;
 const ROUNDS_MAX: usize = 4;
 
 /// The samples of a flame graph, or of one of the two flame graphs in a diff. Each entry has a selection, a filter, and a positive weight.
-pub(crate) type WeightedSelections = Vec<(Selection, SampleFilter, i64)>;
+pub(crate) type WeightedSelections = Vec<(ProfileSelectionCriteria, SampleFilter, i64)>;
 
 /// The result of one round of queries for the largest nodes of a flame graph. `Drawing` holds the finished flame graph. `Verdict` means
 /// that it could not be rendered yet, and says what the round has found.
 enum Round<const SIDES: usize, T> {
     Drawing(T, MemoryReservation),
-    Verdict(TopKOutcome<SIDES>),
+    Verdict(TopKSearchOutcome<SIDES>),
 }
 
 impl Querier {
@@ -37,7 +39,7 @@ impl Querier {
         caller: &Caller,
         sides: [WeightedSelections; SIDES],
         max_nodes: Option<usize>,
-        draw: impl Fn(GlobalTopK<SIDES>) -> T + Copy + Send + 'static,
+        draw: impl Fn(HeaviestNodesOfAllServers<SIDES>) -> T + Copy + Send + 'static,
     ) -> Result<Option<T>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // A query that is short of memory merges its trees early. Searching for the heaviest nodes would copy the merged tree once more, so
@@ -45,7 +47,7 @@ impl Querier {
         if QueryMemoryAccount::current().should_save_memory() {
             return Ok(None);
         }
-        let mut demand = TopKRequest::for_first_round(max_nodes);
+        let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
         for _ in 0..ROUNDS_MAX {
             let mut tree_sets = Vec::new();
             let mut charges = Vec::new();
@@ -57,13 +59,13 @@ impl Querier {
             }
             let mut drawing = MemoryReservation::empty();
             let find = move || {
-                let mut sums: [TreeSet; SIDES] = std::array::from_fn(|_| TreeSet::default());
+                let mut sums: [CallTreeSet; SIDES] = std::array::from_fn(|_| CallTreeSet::default());
                 tree_sets.into_iter().for_each(|(side, trees, weight)| sums[side].append_weighted(trees, weight));
-                let verdict = GlobalTopK::find(sums, max_nodes, &demand);
+                let verdict = HeaviestNodesOfAllServers::find(sums, max_nodes, &demand);
                 drop(charges);
                 match verdict {
                     // Render on this thread at once. That saves a thread switch, and the selected nodes are still in the CPU's cache.
-                    TopKOutcome::Exact(top_k) if try_charge_drawing(&mut drawing, top_k.node_count() * SIDES) => {
+                    TopKSearchOutcome::Exact(top_k) if try_charge_drawing(&mut drawing, top_k.node_count() * SIDES) => {
                         Round::Drawing(draw(top_k), drawing)
                     }
                     verdict => Round::Verdict(verdict),
@@ -76,12 +78,12 @@ impl Querier {
                 }
                 // The largest nodes are known, but there was not enough free memory to render them. Wait for the memory here, so that no
                 // blocking thread is held while waiting.
-                Round::Verdict(TopKOutcome::Exact(top_k)) => {
+                Round::Verdict(TopKSearchOutcome::Exact(top_k)) => {
                     charge_drawing(top_k.node_count() * SIDES).await;
                     return Ok(Some(run_blocking(move || draw(top_k)).await?));
                 }
-                Round::Verdict(TopKOutcome::NeedsAnotherRound(next)) => demand = next,
-                Round::Verdict(TopKOutcome::NeedsWholeTrees) => break,
+                Round::Verdict(TopKSearchOutcome::NeedsAnotherRound(next)) => demand = next,
+                Round::Verdict(TopKSearchOutcome::NeedsWholeTrees) => break,
             }
             self.shared.metrics.later_rounds.inc();
         }
@@ -93,19 +95,20 @@ impl Querier {
     async fn charged_part(
         &self,
         caller: &Caller,
-        part: &(Selection, SampleFilter, i64),
-        demand: &TopKRequest,
+        part: &(ProfileSelectionCriteria, SampleFilter, i64),
+        demand: &HeaviestNodesRequest,
         max_nodes: usize,
-    ) -> Result<(TreeSet, MemoryReservation), StatusError> {
+    ) -> Result<(CallTreeSet, MemoryReservation), StatusError> {
         // Ingesters and store-gateways send only the nodes whose value is at least `demand.floor`. That threshold refers to weighted
         // values, but they compare it with plain sums. So divide it by the weight.
         let (selection, filter, weight) = part.clone();
-        let demand = TopKRequest {
+        let demand = HeaviestNodesRequest {
             floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight },
             ..demand.clone()
         };
         let answer = self.tree_set(caller, selection, filter, demand).await?;
-        let charge = MemoryReservation::reserve(answer.memory_bytes() + answer.estimate_search_bytes(max_nodes)).await;
+        let charge =
+            MemoryReservation::reserve(answer.memory_bytes() + answer.estimate_top_k_search_bytes(max_nodes)).await;
         Ok((answer, charge))
     }
 
@@ -114,16 +117,17 @@ impl Querier {
     pub(crate) async fn tree_set(
         &self,
         caller: &Caller,
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         filter: SampleFilter,
-        demand: TopKRequest,
-    ) -> Result<TreeSet, StatusError> {
+        demand: HeaviestNodesRequest,
+    ) -> Result<CallTreeSet, StatusError> {
         // Limit the size of the complete call trees in the answer, so that they all fit into this querier's cache. The ingesters together
         // may fill half of the cache, and the store-gateways the other half.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / caller.tenants.len().max(1);
         let known = Arc::new(self.shared.tries.known_tries(&caller.tenants));
-        let demand = TopKRequest { whole: Some(CompleteTreeConditions { bytes_max, known }), ..demand };
-        let answer: TreeSet = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
+        let demand =
+            HeaviestNodesRequest { whole: Some(ConditionsForSendingCompleteTrees { bytes_max, known }), ..demand };
+        let answer: CallTreeSet = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
         self.shared.tries.insert_from(&caller.tenants, &answer);
         Ok(answer)
     }

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_api::roles::{GroupTotal, WindowQuery};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_api::roles::{LabelGroupTotal, TimeWindowTotalsQuery};
 use flamelake_model::StatusError;
 use flamelake_model::coverage::GroupByValues;
-use flamelake_model::function_series::{FunctionSelector, FunctionSeries, FunctionSeriesQuery};
-use flamelake_model::query::{SampleFilter, Selection};
-use flamelake_model::recording_rule::RecordedAggregation;
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
+use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::recording_rule::RecordingRuleAggregation;
 
 use crate::Querier;
 use crate::selection::{Detail, ResolvedSelection};
@@ -17,12 +17,19 @@ use crate::service::Caller;
 
 impl Querier {
     /// Returns the rounded average of each group that has profiles in the window.
-    pub(super) async fn averages(&self, caller: &Caller, query: &WindowQuery) -> Result<Vec<GroupTotal>, StatusError> {
+    pub(super) async fn averages(
+        &self,
+        caller: &Caller,
+        query: &TimeWindowTotalsQuery,
+    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let Some(range) = self.checked_range(caller, query.start_ms + 1, query.end_ms).await? else {
             return Ok(Default::default());
         };
-        let selection =
-            Selection { profile_type: Some(query.profile_type.clone()), selector: query.selector.clone(), range };
+        let selection = ProfileSelectionCriteria {
+            profile_type: Some(query.profile_type.clone()),
+            selector: query.selector.clone(),
+            range,
+        };
         let group_by = query.group_by.clone();
         let functions = FunctionSelector::Names(query.function.iter().cloned().collect());
         let asked = FunctionSeriesQuery { selection, filter: SampleFilter::default(), functions, group_by, step_ms: 1 };
@@ -33,10 +40,13 @@ impl Querier {
         if total.profiles == 0 {
             return Ok(Vec::new());
         }
-        if total.measure != Measure::Average {
-            return Err(StatusError::from_coded(&RecordedAggregation::cannot_average_error(&query.profile_type)));
+        if total.measure != AggregationMethod::Average {
+            return Err(StatusError::from_error_with_code(
+                &RecordingRuleAggregation::error_for_type_that_cannot_be_averaged(&query.profile_type),
+            ));
         }
-        let groups = if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.groups() };
+        let groups =
+            if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.values_by_label_group() };
         let mut sums = None;
         if query.function.is_some() {
             // Queries of goroutine profiles normally drop the functions of Go's runtime from the inner end of each stack. Keep them here,
@@ -44,11 +54,11 @@ impl Querier {
             let whole = selection.refilter(|filter| filter.leaf_skips.clear());
             sums = Some(whole.fold_series(asked.functions, &asked.group_by, None, GroupSums::new(), add_sums).await?.0);
         }
-        let average = |(group, reading): (GroupByValues, Reading)| {
+        let average = |(group, reading): (GroupByValues, AggregatedProfileValue)| {
             let whole =
-                if query.value == RecordedAggregation::Together { reading.together } else { reading.per_process };
+                if query.value == RecordingRuleAggregation::Together { reading.together } else { reading.per_process };
             let share = sums.as_ref().map_or(1.0, |sums| sums.get(&group).map_or(0.0, |[own, all]| own / all));
-            GroupTotal { group, total: (whole * share).round() as i64 }
+            LabelGroupTotal { group, total: (whole * share).round() as i64 }
         };
         Ok(groups.into_iter().map(average).collect())
     }
@@ -57,7 +67,7 @@ impl Querier {
 /// Two weighted sums per group: that of the samples whose stack contains the rule's function, and that of all samples.
 type GroupSums = BTreeMap<GroupByValues, [f64; 2]>;
 
-fn add_sums(sums: &mut GroupSums, part: FunctionSeries, factor: f64) -> usize {
+fn add_sums(sums: &mut GroupSums, part: FunctionSeriesResult, factor: f64) -> usize {
     for series in part.functions {
         sums.entry(series.group).or_default()[0] +=
             factor * series.points.iter().map(|it| it.total as f64).sum::<f64>();

@@ -1,7 +1,7 @@
 //! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
-use flamelake_api::roles::{EmptyRangeQuery, IngesterSet};
-use flamelake_model::query::{PartialQuery, PartialResult, Selection};
+use flamelake_api::roles::{IngesterMembershipSnapshot, IsTimeRangeEmptyQuery};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};
 
@@ -12,10 +12,10 @@ use crate::plan::Plan;
 
 /// Returns true if neither blocks nor ingesters have profiles of the tenant in the range. It does not retry or wait for ingesters. In case
 /// of doubt, the rules are evaluated as usual.
-pub(super) async fn is_silent(fan_out: &FanOut, query: &EmptyRangeQuery) -> Result<bool, StatusError> {
+pub(super) async fn is_silent(fan_out: &FanOut, query: &IsTimeRangeEmptyQuery) -> Result<bool, StatusError> {
     let Ok(range) = TimeRange::new(TimestampMs(query.start_ms), TimestampMs(query.end_ms)) else { return Ok(false) };
     // Read the ring before the catalog. An ingester that leaves in between has committed its rows, so the catalog includes them.
-    let IngesterSet { epoch, members, marking } = fan_out.ingesters.all();
+    let IngesterMembershipSnapshot { epoch, members, marking } = fan_out.ingesters.all();
     let state = match fan_out.catalog.cached_state(&query.tenant) {
         Some(known) if !query.is_confirmed => known,
         _ => fan_out.catalog.poll(&query.tenant).await?,
@@ -23,7 +23,8 @@ pub(super) async fn is_silent(fan_out: &FanOut, query: &EmptyRangeQuery) -> Resu
     if state.blocks.values().any(|meta| range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))) {
         return Ok(false);
     }
-    let span = PartialQuery::TimeSpan(Selection { profile_type: None, selector: Selector::default(), range });
+    let span =
+        PartialQuery::TimeSpan(ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range });
     let plan = Plan::new(&query.tenant, &state, &span, false);
     // The catalog says which ingesters hold rows of the tenant, but a cached catalog may miss some. Unless the catalog is known to be
     // current, query all ingesters. That is cheaper than reloading it from the bucket.

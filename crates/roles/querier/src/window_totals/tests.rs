@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
-use flamelake_model::function_series::{FunctionPoint, FunctionSelector, FunctionSeries};
-use flamelake_model::query::{PartialAnswer, PartialPoint, PartialQuery, PartialResult, QueryStats};
+use flamelake_model::function_series::{FunctionPoint, FunctionSelector, FunctionSeriesResult};
+use flamelake_model::query::{PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, TenantId};
 use flamelake_runtime::clock::SystemClock;
@@ -34,7 +34,7 @@ struct Profiles;
 
 #[async_trait]
 impl IngesterQueryApi for Profiles {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         let range = request.query.selection().range;
         let values = [(range.start(), 1), (range.end(), 40)];
         let result = match &request.query {
@@ -53,27 +53,30 @@ impl IngesterQueryApi for Profiles {
             PartialQuery::FunctionSeries(query) => {
                 let FunctionSelector::Names(names) = &query.functions else { panic!("one function") };
                 let point = |(timestamp, total)| FunctionPoint { timestamp, self_value: 7, total: total + 2 };
-                let functions = names.iter().map(|name| PartialFunctionSeries {
+                let functions = names.iter().map(|name| TimeSeriesOfFunction {
                     group: vec![Some(name.clone())],
                     function: name.clone(),
                     points: values.map(point).to_vec(),
                 });
-                PartialResult::FunctionSeries(FunctionSeries { functions: functions.collect(), totals: Vec::new() })
+                PartialResult::FunctionSeries(FunctionSeriesResult {
+                    functions: functions.collect(),
+                    totals: Vec::new(),
+                })
             }
             other => panic!("unexpected {other:?}"),
         };
         let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
-        Ok(PartialAnswer { result, stats })
+        Ok(PartialResultWithStats { result, stats })
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Profiles {
-    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
         Err(StatusError::unimplemented("there are no blocks"))
     }
 }
@@ -82,7 +85,7 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
     let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(flamelake_api::roles::SingleIngester(member)),
+        Arc::new(flamelake_api::roles::StandaloneIngester(member)),
         Arc::new(Profiles),
         Arc::new(Empty),
         Arc::new(Arc::new(Limits::default())),
@@ -90,19 +93,19 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
         &Registry::new(),
     );
     let now_ms = querier.now().0.0;
-    let query = WindowQuery {
+    let query = TimeWindowTotalsQuery {
         tenant: TenantId::parse("a").unwrap(),
         profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
         selector: Selector::all(),
         function: function.map(str::to_owned),
         group_by: vec!["pod".to_owned()],
-        value: RecordedAggregation::Sum,
+        value: RecordingRuleAggregation::Sum,
         start_ms: now_ms - 60_000,
         end_ms: now_ms,
     };
-    let expected = GroupTotal { group: vec![Some(group.to_owned())], total };
+    let expected = LabelGroupTotal { group: vec![Some(group.to_owned())], total };
     let answer = querier.window_totals(query).await.unwrap();
-    assert_eq!(answer, AnswerWithExclusions { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
+    assert_eq!(answer, AnswerWithMissingDataList { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
 }
 
 #[tokio::test]
@@ -136,16 +139,16 @@ impl Catalog for Returned {
 
 #[async_trait]
 impl IngesterQueryApi for Returned {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         if request.query.selection().range.start().0 >= 30_000 {
             return Err(StatusError::internal("broken"));
         }
         let at = flamelake_model::TimestampNs(20_000_000_000);
         let result = PartialResult::TimeSpan(Some(flamelake_model::query::TimeSpan { min: at, max: at }));
-        Ok(PartialAnswer { result, stats: QueryStats::default() })
+        Ok(PartialResultWithStats { result, stats: QueryStats::default() })
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
@@ -155,7 +158,7 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(flamelake_api::roles::SingleIngester(member)),
+        Arc::new(flamelake_api::roles::StandaloneIngester(member)),
         Arc::new(Profiles),
         Arc::new(Returned),
         Arc::new(Arc::new(Limits::default())),
@@ -166,7 +169,7 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     for (second, is_confirmed, is_silent) in cases {
         let tenant = TenantId::parse("a").unwrap();
         let start_ms = second * 1000;
-        let query = EmptyRangeQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
+        let query = IsTimeRangeEmptyQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
         assert_eq!(querier.is_silent(query).await, is_silent, "after second {second}, confirmed: {is_confirmed}");
     }
 }

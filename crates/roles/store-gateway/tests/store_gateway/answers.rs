@@ -9,21 +9,23 @@ use bytes::Bytes;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::writer::{BlockIdentity, FinishedBlock, block_folder, write_block};
+use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_model::query::{
+    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
+};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::{FakeClock, FrameBuilder};
+use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use futures::FutureExt as _;
 use object_store::memory::InMemory;
 use prometheus::Registry;
@@ -43,7 +45,11 @@ impl World {
         let faults = StorageFaults::default();
         let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+        let bucket = Bucket::from_store(
+            Arc::new(store),
+            RetryPolicy::single_attempt(),
+            BucketClockAndMetricsRegistry::default(),
+        );
         let clock = FakeClock::at_unix_nanos(0).to_shared_clock();
         let deps = StoreGatewayDeps {
             symboliser: None,
@@ -72,7 +78,7 @@ impl World {
         self.bucket.put(&format!("{}{name}", block_folder(owner, block)), bytes).await.unwrap();
     }
 
-    async fn run_query(&self, owner: &str, blocks: &[u64]) -> Result<PartialAnswer, StatusError> {
+    async fn run_query(&self, owner: &str, blocks: &[u64]) -> Result<PartialResultWithStats, StatusError> {
         self.gateway.query(request(owner, blocks)).await
     }
 
@@ -103,7 +109,7 @@ fn ulid(number: u64) -> Ulid {
 }
 
 fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
-    let selection = Selection {
+    let selection = ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
@@ -114,13 +120,13 @@ fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
 }
 
 fn block(owner: &TenantId, number: u64, folded: &str) -> FinishedBlock {
-    block_of_frame(owner, number, &FrameBuilder::cpu("shop").folded_stacks(folded).build(), 0, 1)
+    block_of_frame(owner, number, &ProfileFrameBuilder::cpu("shop").folded_stacks(folded).build(), 0, 1)
 }
 
 fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u32, time_ms: i64) -> FinishedBlock {
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(frame, &mut stacks);
+    table.intern_symbols_of_profile(frame, &mut stacks);
     let mut samples: Vec<(u32, i64)> = frame
         .sample_stacks
         .iter()
@@ -148,7 +154,7 @@ fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u3
         PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series: vec![series] };
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdentity { ulid: ulid(number), tenant: owner.clone(), level, log_ranges, sources };
+    let identity = BlockIdAndOrigin { ulid: ulid(number), tenant: owner.clone(), level, log_ranges, sources };
     write_block(identity, std::iter::once(rows)).unwrap()
 }
 
@@ -235,7 +241,7 @@ async fn a_store_that_does_not_answer_is_no_damage() {
     let world = World::new(StoreGatewayConfig::default());
     world.block(1, "main;a 1").await;
     for file in ["block.json", "series.parquet"] {
-        world.faults.inject_for_keys(StorageOperation::Get, file, 0, 2, StorageFault::Fail);
+        world.faults.inject_into_requests_for_matching_keys(StorageOperation::Get, file, 0, 2, StorageFault::Fail);
         let error = world.run_query("a", &[1]).await.unwrap_err();
         assert!(![ErrorCode::NotFound, ErrorCode::DataLoss].contains(&error.code), "{file}: {error:?}");
         assert!(error.message.contains(file), "{error}");
@@ -298,7 +304,7 @@ async fn a_query_that_is_given_up_reads_no_further_and_frees_its_turns() {
     for number in &numbers {
         world.block(*number, "main 1").await;
     }
-    world.faults.inject_for_keys(StorageOperation::Get, "block.json", 0, 3, StorageFault::Hang);
+    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Get, "block.json", 0, 3, StorageFault::Hang);
     let mut running = Box::pin(world.run_query("a", &numbers));
     assert!((&mut running).now_or_never().is_none());
     let_run().await;
@@ -317,7 +323,13 @@ async fn a_query_waits_for_the_turns_of_another() {
     let world = World::new(config);
     world.block(1, "main 1").await;
     world.block(2, "main 2").await;
-    world.faults.inject_for_keys(StorageOperation::Get, &ulid(1).to_string(), 0, 1, StorageFault::Hang);
+    world.faults.inject_into_requests_for_matching_keys(
+        StorageOperation::Get,
+        &ulid(1).to_string(),
+        0,
+        1,
+        StorageFault::Hang,
+    );
     let mut first = Box::pin(world.run_query("a", &[1]));
     assert!((&mut first).now_or_never().is_none());
     let_run().await;
@@ -340,7 +352,7 @@ async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
     for day in 1..=DAYS {
         let folded =
             format!("main;lib.a;v{} {day}\nmain;lib.a;lib.b 3\nmain;work;lib.a;work {value}\nlib.b 7", day / 3);
-        let mut frame = FrameBuilder::cpu("shop").folded_stacks(&folded).build();
+        let mut frame = ProfileFrameBuilder::cpu("shop").folded_stacks(&folded).build();
         frame.mappings[0].build_id = frame.strings.push(&format!("{day:040x}"));
         frame.lines[0].line = 10 + day as i64 / 2;
         blocks.push(block_of_frame(&tenant("a"), day, &frame, 2, 10 * day as i64));
@@ -352,7 +364,7 @@ async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
 /// Returns the queries for the service's flame graph, function table and total, each with the given stack filter.
 fn readings(stacks: &str) -> [PartialQuery; 3] {
     let selector = Selector::parse(r#"{service_name="shop"}"#).unwrap();
-    let selection = Selection { selector, ..request("a", &[]).query.selection().clone() };
+    let selection = ProfileSelectionCriteria { selector, ..request("a", &[]).query.selection().clone() };
     let stacks = (!stacks.is_empty()).then(|| Arc::new(StackFilter::parse(stacks).unwrap()));
     let filter = SampleFilter { stacks, ..SampleFilter::default() };
     let functions = FunctionSelector::Names(Default::default());

@@ -5,29 +5,30 @@ use std::sync::Arc;
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
-use flamelake_api::{AnswerAssembler, answer_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
+use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
-use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CallTrie, CompleteTreeConditions, GlobalTopK, QuerierCachedTries, TopKOutcome, TopKRequest,
+    CallTrie, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees, HeaviestNodesOfAllServers,
+    HeaviestNodesRequest, TopKSearchOutcome,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::{FakeClock, FrameBuilder, seeded_rng};
+use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
 use object_store::memory::InMemory;
 use prometheus::Registry;
 use rand::Rng;
@@ -64,10 +65,11 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
     let line = |stack: usize| {
         format!("main;lib.f{};s{service}.f{};s{service}.g{stack};lib.a;lib.b 1\n", stack % 3, stack % 17)
     };
-    let frame = FrameBuilder::cpu(&service_name).folded_stacks(&String::from_iter((0..stacks).map(line))).build();
+    let frame =
+        ProfileFrameBuilder::cpu(&service_name).folded_stacks(&String::from_iter((0..stacks).map(line))).build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
-    table.intern_frame(&frame, &mut ids);
+    table.intern_symbols_of_profile(&frame, &mut ids);
     let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
     ids.sort_unstable();
     let series = |pod: usize| {
@@ -104,16 +106,24 @@ struct World {
 
 impl World {
     async fn new(fleet: Fleet) -> Self {
-        let bucket =
-            Bucket::from_store(Arc::new(InMemory::new()), RetryPolicy::single_attempt(), BucketDeps::default());
+        let bucket = Bucket::from_store(
+            Arc::new(InMemory::new()),
+            RetryPolicy::single_attempt(),
+            BucketClockAndMetricsRegistry::default(),
+        );
         let tenant = TenantId::anonymous();
         let mut services = Vec::from_iter(0..fleet.services);
         services.sort_by_key(ToString::to_string);
         let mut blocks = Vec::new();
         for hour in 0..fleet.blocks {
             let ulid = Ulid::from_parts(hour as u64 + 1, 1);
-            let identity =
-                BlockIdentity { ulid, tenant: tenant.clone(), level: fleet.level, log_ranges: vec![], sources: vec![] };
+            let identity = BlockIdAndOrigin {
+                ulid,
+                tenant: tenant.clone(),
+                level: fleet.level,
+                log_ranges: vec![],
+                sources: vec![],
+            };
             let partitions = services.iter().map(|service| partition(*service, hour, fleet.stacks));
             for (name, bytes) in write_block(identity, partitions).unwrap().files {
                 bucket.put(&format!("{}{name}", block_folder(&tenant, ulid)), bytes).await.unwrap();
@@ -152,10 +162,10 @@ impl World {
             query: v1::PartialQuery::from(query).try_into().unwrap(),
             exclude_missing: false,
         };
-        let mut assembler = AnswerAssembler::new(query, usize::MAX);
-        for chunk in answer_chunks(self.gateway.query(request).await.unwrap()) {
+        let mut assembler = QueryAnswerChunkAssembler::new(query, usize::MAX);
+        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap()) {
             self.bytes_sent += chunk.data.len();
-            assembler.push(chunk).unwrap();
+            assembler.add_chunk(chunk).unwrap();
         }
         assembler.finish().unwrap().result
     }
@@ -169,27 +179,27 @@ impl World {
     }
 
     /// Queries the flame graph in rounds, as a querier does.
-    async fn check_flame_graph(&mut self, selection: &Selection, filter: &SampleFilter) {
+    async fn check_flame_graph(&mut self, selection: &ProfileSelectionCriteria, filter: &SampleFilter) {
         let whole = PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() };
         let PartialResult::Tree(expected) = self.query_without_cache(&whole).await else { panic!("not a tree") };
-        let mut demand = TopKRequest::for_first_round(MAX_NODES);
+        let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
-            let known = Arc::new(QuerierCachedTries::from_tries(self.known_tries.clone()));
-            demand.whole = Some(CompleteTreeConditions { bytes_max: self.fleet.offer_bytes, known });
+            let known = Arc::new(CallTriesCachedByQuerier::from_tries(self.known_tries.clone()));
+            demand.whole = Some(ConditionsForSendingCompleteTrees { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_from_other_process()).cloned());
-            match GlobalTopK::find([trees], MAX_NODES, &demand) {
-                TopKOutcome::Exact(top_k) => {
+            match HeaviestNodesOfAllServers::find([trees], MAX_NODES, &demand) {
+                TopKSearchOutcome::Exact(top_k) => {
                     return assert_eq!(
                         top_k.flame_graph(),
                         FlameGraph::new(&expected.view(Some(MAX_NODES))),
                         "{whole:?}"
                     );
                 }
-                TopKOutcome::NeedsAnotherRound(next) => demand = next,
-                TopKOutcome::NeedsWholeTrees => break,
+                TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
+                TopKSearchOutcome::NeedsWholeTrees => break,
             }
         }
         panic!("three rounds were not enough for an exact flame graph of {whole:?}");
@@ -203,16 +213,20 @@ impl World {
     }
 }
 
-fn select(selector: &str, first_minute: i64, last_minute: i64) -> Selection {
+fn select(selector: &str, first_minute: i64, last_minute: i64) -> ProfileSelectionCriteria {
     let [start, end] = [first_minute, last_minute].map(|minute| TimestampMs(minute * MINUTE_MS + 1));
-    Selection {
+    ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(start, end).unwrap(),
     }
 }
 
-fn by_service(selection: Selection, filter: SampleFilter, functions: FunctionSelector) -> FunctionSeriesQuery {
+fn by_service(
+    selection: ProfileSelectionCriteria,
+    filter: SampleFilter,
+    functions: FunctionSelector,
+) -> FunctionSeriesQuery {
     FunctionSeriesQuery { selection, filter, functions, group_by: vec!["service_name".to_owned()], step_ms: 1 }
 }
 

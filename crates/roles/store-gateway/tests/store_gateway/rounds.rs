@@ -10,24 +10,25 @@ use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
+use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
 use flamelake_model::query::{
-    ExemplarKind, PartialAnswer, PartialQuery, PartialResult, SampleFilter, Selection, TimeSeriesQuery,
+    ExemplarKind, PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
+    TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_query_engine::{BlockReadPlan, execute};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
-use flamelake_testkit::{FrameBuilder, seeded_rng};
+use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
 use object_store::memory::InMemory;
 use prometheus::Registry;
 use rand::Rng as _;
@@ -62,7 +63,10 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
     let stacks: String = (0..48).map(|leaf| format!("main;{service_name}.step{};leaf{leaf} 1\n", leaf % 5)).collect();
     let mut table = SymbolTable::new();
     let mut stacks_of = Vec::new();
-    table.intern_frame(&FrameBuilder::cpu(&service_name).folded_stacks(&stacks).build(), &mut stacks_of);
+    table.intern_symbols_of_profile(
+        &ProfileFrameBuilder::cpu(&service_name).folded_stacks(&stacks).build(),
+        &mut stacks_of,
+    );
     let labels = [("service_name", &*service_name), ("__profile_type__", CPU), ("pod", &format!("pod-{service}"))];
     let mut series = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
     for profile in 0..shape.profiles as i64 {
@@ -98,7 +102,7 @@ fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {
     (0..shape.services).for_each(|service| writer.write_partition(partition(service, shape)).unwrap());
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    writer.finish(BlockIdentity { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
+    writer.finish(BlockIdAndOrigin { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
 }
 
 /// The number of requests, and the number of sequential rounds that they took.
@@ -119,7 +123,7 @@ impl World {
         let faults = StorageFaults::default();
         let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let deps = BucketDeps::new(SystemClock::shared(), &registry);
+        let deps = BucketClockAndMetricsRegistry::new(SystemClock::shared(), &registry);
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), deps);
         for block in blocks {
             for (name, bytes) in &block.files {
@@ -127,7 +131,13 @@ impl World {
                 bucket.put(&format!("{folder}{name}"), bytes.clone()).await.unwrap();
             }
         }
-        faults.inject_for_keys(StorageOperation::Get, "", 0, 1_000_000, StorageFault::Delay(LATENCY));
+        faults.inject_into_requests_for_matching_keys(
+            StorageOperation::Get,
+            "",
+            0,
+            1_000_000,
+            StorageFault::Delay(LATENCY),
+        );
         Self { bucket, registry, blocks: blocks.iter().map(|block| block.meta.ulid.to_string()).collect() }
     }
 
@@ -148,7 +158,7 @@ impl World {
     }
 
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
-    async fn run_query(&self, gateway: &StoreGateway, query: &PartialQuery) -> (PartialAnswer, Cost) {
+    async fn run_query(&self, gateway: &StoreGateway, query: &PartialQuery) -> (PartialResultWithStats, Cost) {
         let before = self.gets();
         let started = tokio::time::Instant::now();
         let request = StoreGatewayQuery {
@@ -181,9 +191,9 @@ impl World {
     }
 }
 
-fn selection(selector: &str, minutes: (i64, i64)) -> Selection {
+fn selection(selector: &str, minutes: (i64, i64)) -> ProfileSelectionCriteria {
     let at = |minutes: i64| TimestampMs(START_MS + minutes * 60_000);
-    Selection {
+    ProfileSelectionCriteria {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(at(minutes.0), at(minutes.1)).unwrap(),
@@ -196,7 +206,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
     let all = || selection("{}", minutes);
     let filter = SampleFilter::default;
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-    let series = |selection: Selection, group_by: &[&str]| {
+    let series = |selection: ProfileSelectionCriteria, group_by: &[&str]| {
         PartialQuery::TimeSeries(TimeSeriesQuery {
             selection,
             filter: filter(),
@@ -212,7 +222,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
         kind: HeatmapDotKind::Span,
         labels: false,
     });
-    let anything = Selection { profile_type: None, ..all() };
+    let anything = ProfileSelectionCriteria { profile_type: None, ..all() };
     vec![
         (
             "services and types",
@@ -242,7 +252,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
 }
 
 /// The stacks of a flame graph answer; empty for other answers.
-fn stacks(answer: &PartialAnswer) -> std::collections::BTreeMap<String, i64> {
+fn stacks(answer: &PartialResultWithStats) -> std::collections::BTreeMap<String, i64> {
     let PartialResult::Tree(tree) = &answer.result else { return Default::default() };
     tree.folded_stacks()
 }
@@ -300,7 +310,7 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     let gateway = world.gateway(StoreGatewayConfig::default());
     let some = |first_ms: i64, last_ms: i64| {
         let range = TimeRange::new(TimestampMs(START_MS + first_ms), TimestampMs(START_MS + last_ms)).unwrap();
-        Selection { range, ..selection("{}", (0, 1)) }
+        ProfileSelectionCriteria { range, ..selection("{}", (0, 1)) }
     };
     let run_query = async |first_ms: i64, last_ms: i64| {
         let query = PartialQuery::Tree { selection: some(first_ms, last_ms), filter: SampleFilter::default() };
@@ -443,7 +453,7 @@ async fn after_a_warm_up_series_and_totals_need_no_request() {
     let names: Vec<_> = blocks.iter().map(|block| (TenantId::anonymous(), block.meta.ulid)).collect();
     let gateway = world.gateway(StoreGatewayConfig::default());
     let gone = (TenantId::anonymous(), Ulid::from_parts(9, 9));
-    assert_eq!(gateway.warm_up([vec![gone], names.clone()].concat()).await, 2);
+    assert_eq!(gateway.preload_block_indexes([vec![gone], names.clone()].concat()).await, 2);
     for (name, query) in queries((0, 360)) {
         let has_index = matches!(
             query,
@@ -458,7 +468,7 @@ async fn after_a_warm_up_series_and_totals_need_no_request() {
     }
     // The warm-up loads only what fits into its share of the cache.
     let config = StoreGatewayConfig { cache_bytes_max: ByteSize(200_000), ..StoreGatewayConfig::default() };
-    let many = world.gateway(config).warm_up(names.clone()).await;
+    let many = world.gateway(config).preload_block_indexes(names.clone()).await;
     assert_eq!(many, 0);
 }
 
@@ -469,7 +479,7 @@ async fn with_little_memory_left_fewer_blocks_are_read_at_once() {
         queries((0, 360)).into_iter().find(|(_, query)| matches!(query, PartialQuery::Tree { .. })).unwrap();
     let (whole, at_once) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
     for (used_mib, turns) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
-        let memory = MemoryPressure::with_probe(200 << 20, move || Some(used_mib << 20));
+        let memory = MemoryPressure::with_limit_and_usage_probe(200 << 20, move || Some(used_mib << 20));
         let (answer, cost) = world.run_query(&world.gateway_with(StoreGatewayConfig::default(), memory), &query).await;
         assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), turns * at_once.rounds), "{used_mib} MiB used");
     }

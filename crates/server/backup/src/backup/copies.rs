@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use anyhow::Context as _;
 use flamelake_block::meta::{Ulid, has_valid_checksum};
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, ObjectEntry};
+use flamelake_object_storage::{Bucket, StoredObjectMetadata};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::BackupRequest;
@@ -29,7 +29,7 @@ pub(super) struct BackupObjects<'a> {
     /// The objects of the last snapshot, by key.
     earlier: HashMap<&'a str, &'a IndexEntry>,
     /// The objects that are in the backup now, by key.
-    present: BTreeMap<String, ObjectEntry>,
+    present: BTreeMap<String, StoredObjectMetadata>,
     /// For each block, when its newest file was modified.
     blocks_modified_ms: HashMap<Ulid, i64>,
     /// Objects that were last modified before this time were verified by an earlier run, and are not read again.
@@ -39,7 +39,7 @@ pub(super) struct BackupObjects<'a> {
 impl<'a> BackupObjects<'a> {
     /// `owner` is a tenant's name, or `@directory` for the list of tenants and tokens. `listed` has the objects that the backup currently
     /// stores for it.
-    pub(super) fn new(request: &'a BackupRequest<'a>, owner: &'a str, listed: Vec<ObjectEntry>) -> Self {
+    pub(super) fn new(request: &'a BackupRequest<'a>, owner: &'a str, listed: Vec<StoredObjectMetadata>) -> Self {
         let mut blocks_modified_ms = HashMap::<Ulid, i64>::new();
         for (block, entry) in listed.iter().filter_map(|entry| Some((parse_block_key(&entry.key)?, entry))) {
             let newest = blocks_modified_ms.entry(block).or_insert(i64::MIN);
@@ -105,7 +105,7 @@ impl<'a> BackupObjects<'a> {
     /// Returns the size and checksum of the object `key` in the backup. They are taken from the previous snapshot, unless the object may
     /// have changed and must be read.
     async fn read_digest(&self, key: &str) -> anyhow::Result<Option<Digest>> {
-        let Some(ObjectEntry { bytes, last_modified_ms, .. }) = self.present.get(key) else { return Ok(None) };
+        let Some(StoredObjectMetadata { bytes, last_modified_ms, .. }) = self.present.get(key) else { return Ok(None) };
         Ok(Some(match self.earlier.get(key) {
             Some(earlier) if earlier.bytes == *bytes && *last_modified_ms < self.verified_ms => {
                 Digest { bytes: *bytes, sha256: earlier.sha256.clone() }

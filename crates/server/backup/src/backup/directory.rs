@@ -57,7 +57,7 @@ impl Run<'_> {
         }
         // Always verify the change records from which the list of tenants and tokens is built. One damaged byte would make a restored
         // server refuse all tenants.
-        copies.distrust(|key| directory.is_key_of_needed_change(key));
+        copies.distrust(|key| directory.is_key_of_change_needed_to_rebuild_copy(key));
 
         let mut index = storage.list_directory(directory).await?;
         index.objects = copies.store_documents(&index.objects).await?;
@@ -69,7 +69,7 @@ impl Run<'_> {
                 Err(error) => return Err(error),
             }
         }
-        directory.write_version_marker(&backup.bucket).await?;
+        directory.write_directory_version_marker(&backup.bucket).await?;
 
         let intact = last.map(|last| last.part.index.as_str());
         let index = backup.objects_of(DIRECTORY).write_index(index, intact).await?;

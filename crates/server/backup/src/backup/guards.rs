@@ -105,9 +105,9 @@ impl Run<'_> {
         let spool = &self.spool;
         let is_logged = |log: &str| spool.has_log(tenant, log);
         let found = if self.has_same_source() {
-            self.request.storage.catalog.find_discontinuity(tenant, state, &last.state, &is_logged).await?
+            self.request.storage.catalog.find_mismatch_with_backup(tenant, state, &last.state, &is_logged).await?
         } else {
-            state.discontinuity_from(&last.state, &is_logged)
+            state.mismatch_with_backup_state(&last.state, &is_logged)
         };
         if let Some(why) = found.filter(|_| !self.request.force_replace) {
             bail!("{why}. {ADVICE}");
@@ -126,7 +126,7 @@ impl Run<'_> {
         // Count only the profiles that already existed at the last snapshot, so that new profiles cannot hide a loss. They are recognised
         // by their positions in the write-ahead logs. A restore changes these positions, so after a restore, count all profiles.
         let is_restored = self.was_restored(tenant);
-        let is_old_range = |range: &LogRange| range.from < last.state.watermark(&range.log);
+        let is_old_range = |range: &LogRange| range.from < last.state.last_flushed_segment(&range.log);
         let is_old = |meta: &BlockMeta| meta.log_ranges.is_empty() || meta.log_ranges.iter().any(is_old_range);
         let counted = state.blocks.values().filter(|meta| is_restored || is_old(meta));
         self.check_drop(tenant, counted.map(|meta| meta.profile_count()).sum(), last.count_lasting())

@@ -55,7 +55,9 @@ impl BackupRequest<'_> {
         }
         let (state, mut objects) = backup.read_tenant(tenant, PlaceKind::Mirror, *report).await?;
         for &block in state.blocks.keys() {
-            objects.extend(backup.bucket.head(&block_json_key(tenant, block)).await?.map(IndexEntry::from_listing));
+            objects.extend(
+                backup.bucket.get_object_metadata(&block_json_key(tenant, block)).await?.map(IndexEntry::from_listing),
+            );
         }
         let index = Index { state: String::from_utf8(state.to_checkpoint())?, objects, ..Index::default() };
         self.write_listed_index(tenant.as_str(), index).await.map(Some)

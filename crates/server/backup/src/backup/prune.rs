@@ -9,12 +9,12 @@ use anyhow::Context as _;
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
-use flamelake_object_storage::ObjectEntry;
+use flamelake_object_storage::StoredObjectMetadata;
 use futures::stream::{self, StreamExt as _};
 
 use super::copies::keep_by_checksum;
 use super::expiry::{self, SnapshotDecision};
-use super::{BackupOutcomes, BackupRequest, TENANTS_AT_ONCE};
+use super::{BackupFailuresAndErasures, BackupRequest, TENANTS_AT_ONCE};
 use crate::format_timestamp;
 use crate::history::History;
 use crate::index::{BY_CHECKSUM, Index, IndexEntry};
@@ -58,7 +58,7 @@ impl BackupRequest<'_> {
         &self,
         history: History<'_>,
         writing: &Lease<'_>,
-        outcomes: &mut BackupOutcomes,
+        outcomes: &mut BackupFailuresAndErasures,
     ) -> anyhow::Result<()> {
         if !history.damaged.is_empty() && !self.force_replace {
             for key in &history.damaged {
@@ -86,7 +86,7 @@ impl BackupRequest<'_> {
         &self,
         history: History<'_>,
         leases: Leases<'_>,
-        outcomes: &mut BackupOutcomes,
+        outcomes: &mut BackupFailuresAndErasures,
     ) -> anyhow::Result<()> {
         let History { manifests, damaged, .. } = history;
         let times = Vec::from_iter(manifests.iter().map(|manifest| manifest.at_ms));
@@ -244,7 +244,12 @@ impl BackupRequest<'_> {
         Ok(named)
     }
 
-    async fn keep_if_named(&self, owner: &str, entry: &ObjectEntry, named: &NamedObjects) -> anyhow::Result<()> {
+    async fn keep_if_named(
+        &self,
+        owner: &str,
+        entry: &StoredObjectMetadata,
+        named: &NamedObjects,
+    ) -> anyhow::Result<()> {
         let listed = IndexEntry::from_listing(entry.clone());
         let document = listed.with_digest(listed.source_at(&self.backup.bucket, &listed.key).verify().await?);
         if named.checksums.contains(&document.sha256) {
@@ -257,7 +262,11 @@ impl BackupRequest<'_> {
     ///
     /// It also updates the tenant's catalog in the backup: blocks that only older snapshots need are marked as removed. A server can be
     /// started on a file-by-file copy of the backup, and would otherwise add these blocks to its catalog.
-    async fn list_outdated_blocks(&self, tenant: &TenantId, named: &NamedObjects) -> anyhow::Result<Vec<ObjectEntry>> {
+    async fn list_outdated_blocks(
+        &self,
+        tenant: &TenantId,
+        named: &NamedObjects,
+    ) -> anyhow::Result<Vec<StoredObjectMetadata>> {
         let backup = self.backup;
         let mut files = backup.bucket.list(&blocks_folder(tenant)).await?;
         // No retained snapshot contains the tenant, so all its blocks and its catalog are removed.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::{RECEIPT_FILE, REWRITTEN_FILE};
+use flamelake_catalog::delete_objects::{DELETE_RECEIPT_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -110,8 +110,10 @@ impl Run<'_> {
 
         // Copy the catalog first, and the objects that mark a delete request as finished afterwards. Otherwise the backup could show a
         // delete as finished while its catalog still lists blocks with the deleted rows.
-        let is_end_of_delete =
-            |document: &IndexEntry| document.key.ends_with(REWRITTEN_FILE) || document.key.ends_with(RECEIPT_FILE);
+        let is_end_of_delete = |document: &IndexEntry| {
+            document.key.ends_with(DELETE_REWRITE_FINISHED_FILE_NAME)
+                || document.key.ends_with(DELETE_RECEIPT_FILE_NAME)
+        };
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
         let mut objects = copies.store_documents(&documents).await?;
         if backup.catalog.read_backup_copy(tenant).await?.map(CatalogState::into_backup_copy).as_ref() != Some(&state) {
@@ -198,7 +200,7 @@ impl Run<'_> {
         // Do not reuse the earlier backup's blocks if the servers have lost data, because that would hide the loss. Do not reuse them after
         // a restore either, because they could contain rows that the restore has left out.
         let is_logged = |log: &str| self.spool.has_log(tenant, log);
-        if state.discontinuity_from(earlier, &is_logged).is_some() || self.was_restored(tenant) {
+        if state.mismatch_with_backup_state(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);
         }
         // Reuse a block only if its write-ahead logs are still in the catalog or still have segments. Any other log ended long ago, and its

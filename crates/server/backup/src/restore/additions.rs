@@ -14,8 +14,8 @@ use anyhow::{anyhow, bail, ensure};
 use flamelake_admin::RestoredProfilesRecorder;
 use flamelake_block::meta::{LogRange, Ulid};
 use flamelake_block::writer::block_folder;
-use flamelake_catalog::delete_objects::{DeleteCutoff, REQUEST_FILE, REWRITTEN_FILE};
-use flamelake_catalog::{Commit, CommitOutcome};
+use flamelake_catalog::delete_objects::{DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME, DeleteCutoff};
+use flamelake_catalog::{CatalogCommitOutcome, Commit};
 use futures::stream::{self, StreamExt as _};
 
 use super::census::Census;
@@ -68,7 +68,10 @@ impl Transfer<'_> {
         let undone = self.plan.deletes.iter().filter(|delete| delete.is_named);
         for id in undone.map(|delete| delete.id).filter(|id| self.plan.target.deletes.contains(id)) {
             ensure!(
-                bucket.head(&delete_key(&self.target.tenant, id, REWRITTEN_FILE)).await?.is_some(),
+                bucket
+                    .get_object_metadata(&delete_key(&self.target.tenant, id, DELETE_REWRITE_FINISHED_FILE_NAME))
+                    .await?
+                    .is_some(),
                 "cannot undo the delete request {id} yet, because it is still rewriting blocks: wait until its state is `purging`, and run the restore again"
             );
         }
@@ -80,11 +83,11 @@ impl Transfer<'_> {
     async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
         let catalog = &self.run.request.storage.catalog;
         let tenant = &self.target.tenant;
-        let (adopted, _) = catalog.read_repaired(tenant).await?;
+        let (adopted, _) = catalog.read_state_with_in_memory_repair(tenant).await?;
         let committed = catalog.load(tenant).await?;
         let mut logs = adopted.covered.iter().filter(|(log, _)| log.starts_with(LOG_PREFIX));
-        if logs.any(|(log, watermark)| committed.watermark(log) < *watermark) {
-            catalog.rebuild(tenant).await?;
+        if logs.any(|(log, watermark)| committed.last_flushed_segment(log) < *watermark) {
+            catalog.rebuild_from_stored_blocks(tenant).await?;
         }
         Ok(())
     }
@@ -110,7 +113,7 @@ impl Transfer<'_> {
 
     async fn commit_missing_rows(&self) -> anyhow::Result<()> {
         let log = self.name_log();
-        let first = self.run.request.storage.catalog.load(&self.target.tenant).await?.watermark(&log);
+        let first = self.run.request.storage.catalog.load(&self.target.tenant).await?.last_flushed_segment(&log);
         let census = Census::new(self, BTreeSet::new()).await?;
         let own_flushes = LogRange::new(&log, first, u64::MAX);
         let upload = async |block: &LocatedBlock| {
@@ -186,7 +189,7 @@ impl Transfer<'_> {
         let state = storage.catalog.load(target).await?;
         // Detect a concurrent restore, which would have advanced the last committed segment of this restore's log. The value 0 is accepted
         // too, because the catalog drops a log once the retention has removed all its blocks.
-        let watermark = state.watermark(&range.log);
+        let watermark = state.last_flushed_segment(&range.log);
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;
 
@@ -199,7 +202,7 @@ impl Transfer<'_> {
         let commit = Commit { add: vec![Arc::new(flush.meta)], covered, ..Commit::default() };
         let outcome = storage.catalog.commit(target, commit).await?;
         let is_listed = outcome.state().blocks.contains_key(&id) || outcome.state().removed.contains_key(&id);
-        if is_listed || matches!(outcome, CommitOutcome::Committed(_)) {
+        if is_listed || matches!(outcome, CatalogCommitOutcome::Committed(_)) {
             return Ok(());
         }
 
@@ -207,7 +210,7 @@ impl Transfer<'_> {
         // deletes.
         storage.bucket.delete(&block_json_key(target, id)).await?;
         match outcome {
-            CommitOutcome::Invalid { why, .. } => {
+            CatalogCommitOutcome::Invalid { why, .. } => {
                 bail!("cannot add a restored block to the tenant's catalog: {why}. Run the command again")
             }
             _ => bail!(RIVAL),
@@ -219,7 +222,9 @@ impl Transfer<'_> {
     async fn check_no_new_delete(&self) -> anyhow::Result<()> {
         let expected = self.list_expected_deletes();
         for entry in self.run.request.storage.list_deletes(&self.target.tenant).await? {
-            if let Some((id, REQUEST_FILE)) = parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id)) {
+            if let Some((id, DELETE_REQUEST_FILE_NAME)) =
+                parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id))
+            {
                 bail!(
                     "the delete request {id} was accepted during the restore, so some restored profiles that it matches may still exist: send the delete request again, and then repeat this command"
                 );

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use flamelake_block::meta::{BlockMeta, LogRange, TimePeriod, Ulid};
-use flamelake_block::reader::{BlockReader, ReadRequirements};
+use flamelake_block::reader::{BlockReader, PartitionDataToRead};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
 use futures::stream::{self, StreamExt as _};
@@ -55,7 +55,7 @@ impl<'a> Census<'a> {
     pub(super) async fn new(transfer: &'a Transfer<'a>, mut damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
         let storage = transfer.run.request.storage;
         let target = &transfer.target.tenant;
-        let mut state = storage.catalog.load_with_listing(target).await?.as_ref().clone();
+        let mut state = storage.catalog.load_and_list_catalog_objects(target).await?.as_ref().clone();
         damaged.extend(storage.catalog.incomplete_blocks(target, &state).await?);
         let logged = transfer.run.build_logged_blocks(&transfer.run.storage_logs, target, &mut state).await?;
         let retention_ns = transfer.settings.retention().and_then(|retention| i64::try_from(retention.as_nanos()).ok());
@@ -219,7 +219,7 @@ impl<'a> Census<'a> {
         for (series, rows) in read_rows(block, window, &|_| true).await? {
             let list_ranges = |is_chosen: fn(&Delete) -> bool| -> Vec<TimeRange> {
                 let deletes = plan.deletes.iter().filter(|delete| is_chosen(delete) && delete.reaches(&block.meta));
-                deletes.filter_map(|delete| delete.predicate.deleted_range(&block.meta, &series)).collect()
+                deletes.filter_map(|delete| delete.predicate.time_range_to_delete(&block.meta, &series)).collect()
             };
             let applied = list_ranges(Delete::is_applied);
             let named = list_ranges(|delete| delete.is_named);
@@ -248,22 +248,22 @@ async fn read_rows(
     let partitions =
         reader.meta().partitions.iter().filter(|partition| window.services.contains(&partition.service_name));
     let parts = Vec::from_iter(partitions.map(|partition| partition.part));
-    let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
+    let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
     let from = TimestampNs(window.period.first_ns);
     let to = TimestampNs(window.period.last_ns);
 
     let mut found = Vec::new();
-    for run in reader.split_for_read_ahead(&parts, needs)? {
+    for run in reader.group_partitions_for_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {
-            let entries = reader.series(part).await?;
+            let entries = reader.read_partition_series(part).await?;
             let numbered = (0..).zip(entries.iter());
             let series =
                 Vec::from_iter(numbered.filter(|(_, entry)| is_needed(&entry.labels)).map(|(number, _)| number));
             let mut collect = |number: u32, rows: &[ProfileRow]| {
                 found.push((entries[number as usize].labels.clone(), rows.to_vec()));
             };
-            reader.profiles(part, &series, from, to, &mut collect).await?;
+            reader.read_profile_rows(part, &series, from, to, &mut collect).await?;
             reader.evict_partition(part);
         }
     }
@@ -273,7 +273,7 @@ async fn read_rows(
 fn to_row(series: &Labels, row: &ProfileRow, purpose: Purpose) -> Row {
     // A very large hourly sum is stored as several rows, and only the first row has the number of profiles. Count each of the others as one
     // profile, so that the check notices if one is missing.
-    let profiles = hourly::row_to_push_summary(row, hourly::is_hourly_sum(series)).pushes.max(1);
+    let profiles = hourly::row_to_push_summary(row, hourly::is_series_of_hourly_sums(series)).pushes.max(1);
     Row { id: row.id, time_ns: row.time_ns, total: row.total, profiles, purpose }
 }
 

@@ -77,9 +77,14 @@ pub(super) fn describe_too_early(at_ms: i64, oldest_ms: i64) -> String {
 fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Ulid) -> Option<usize> {
     let first_after = candidates.iter().position(|candidate| candidate.deletes.requested.contains(&delete))?;
     let before = first_after.checked_sub(1)?;
-    let life_before = TenantLife { tenant: tenant.clone(), number: candidates[before].settings.life_number() };
+    let life_before = TenantLife {
+        tenant: tenant.clone(),
+        number: candidates[before].settings.count_earlier_tenants_with_same_name(),
+    };
     let after = candidates[first_after].settings;
-    (after.life_number() == life_before.number || after.find_restore_origin(&life_before).is_some()).then_some(before)
+    (after.count_earlier_tenants_with_same_name() == life_before.number
+        || after.find_restore_origin(&life_before).is_some())
+    .then_some(before)
 }
 
 /// Adds older snapshots to `chosen` for profiles that were deleted, restored, and then deleted again. A snapshot taken between the first
@@ -112,7 +117,8 @@ fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &Ten
             // that already record the restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
                 let origin = candidate.settings.find_restore_origin(&life);
-                candidate.settings.life_number() == life.number && origin.is_none_or(|origin| origin.is_complete)
+                candidate.settings.count_earlier_tenants_with_same_name() == life.number
+                    && origin.is_none_or(|origin| origin.is_complete)
             };
             chosen.extend(candidates[..position].iter().rposition(is_source));
         }

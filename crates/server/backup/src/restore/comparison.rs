@@ -156,7 +156,7 @@ impl<'a> Hour<'a> {
         Self {
             service: series.value_or_empty(label_name::SERVICE_NAME),
             profile_type: empty_profile::profile_type_of_series(series),
-            is_empty: empty_profile::is_empty_series(series),
+            is_empty: empty_profile::is_series_of_empty_profiles(series),
             hour: TimestampNs(row.time_ns).to_ms().0.div_euclid(HOUR_MS),
         }
     }
@@ -177,7 +177,7 @@ impl Balance {
     /// Decides whether the target tenant has a row that must be restored and was not found by its id. The row may be part of an hourly sum,
     /// so this compares the totals of its hour.
     fn judge(&self, series: &Labels) -> Presence {
-        if !self.has_stored_sums && !hourly::is_hourly_sum(series) {
+        if !self.has_stored_sums && !hourly::is_series_of_hourly_sums(series) {
             return Presence::Missing;
         }
         // Accept the target tenant's total both with and without the deleted rows. A delete request cannot remove single profiles once they
@@ -199,7 +199,7 @@ impl Balance {
 /// contains the snapshot's profiles. The result is empty if neither the snapshot's block nor the target tenant has hourly sums.
 fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
     let mut hours = HashMap::<Hour<'_>, Balance>::new();
-    if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_hourly_sum) {
+    if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_series_of_hourly_sums) {
         return hours;
     }
     // Add each id to the set when its row is counted, so that a row that is in two blocks counts only once.
@@ -208,7 +208,7 @@ fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
         for row in rows.iter().filter(|row| known.insert(row.id)) {
             let balance = hours.entry(Hour::of(series, row)).or_default();
             balance.stored = balance.stored.wrapping_add(row.total);
-            balance.has_stored_sums |= hourly::is_hourly_sum(series);
+            balance.has_stored_sums |= hourly::is_series_of_hourly_sums(series);
         }
     }
     let mut known = BTreeMap::new();

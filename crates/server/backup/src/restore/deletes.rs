@@ -9,7 +9,8 @@ use anyhow::{Context as _, anyhow};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::DeletePredicate;
 use flamelake_catalog::delete_objects::{
-    self, DeleteCutoff, FENCE_FILE, REQUEST_FILE, REWRITTEN_FILE, StoredDeleteRequest, UNDONE_FILE, verify_and_decode,
+    self, DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
+    DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, StoredDeleteRequest, verify_and_decode,
 };
 use flamelake_model::TenantId;
 use serde::de::DeserializeOwned;
@@ -48,7 +49,7 @@ impl Delete {
 
     /// Whether the block may contain rows that were pushed before this delete request was made. Only such rows can be deleted by it.
     pub(super) fn reaches(&self, block: &BlockMeta) -> bool {
-        self.fence.as_ref().is_none_or(|fence| fence.includes_any_of(&block.log_ranges))
+        self.fence.as_ref().is_none_or(|fence| fence.has_any_rows_before_cutoff(&block.log_ranges))
     }
 
     pub(super) fn describe(&self) -> String {
@@ -69,8 +70,8 @@ pub(super) struct KnownDeletes {
 impl KnownDeletes {
     pub(super) fn add(&mut self, folders: &Folders) {
         let with = |name: &'static str| folders.iter().filter(move |(_, folder)| folder.contains_key(name));
-        self.requested.extend(with(REQUEST_FILE).map(|(id, _)| *id));
-        self.undone.extend(with(UNDONE_FILE).map(|(id, _)| *id));
+        self.requested.extend(with(DELETE_REQUEST_FILE_NAME).map(|(id, _)| *id));
+        self.undone.extend(with(DELETE_UNDO_RECORD_FILE_NAME).map(|(id, _)| *id));
     }
 }
 
@@ -132,20 +133,20 @@ impl Run<'_> {
         sources.iter().for_each(|source| known.add(&source.folders));
 
         let mut deletes = Vec::new();
-        for id in known.requested.into_iter().filter(|id| !own.has(*id, REWRITTEN_FILE)) {
+        for id in known.requested.into_iter().filter(|id| !own.has(*id, DELETE_REWRITE_FINISHED_FILE_NAME)) {
             let request = read_request(&sources, id).await?;
             deletes.push(Delete {
                 id,
                 predicate: request.predicate()?,
                 request,
-                fence: own.read(id, FENCE_FILE).await?,
+                fence: own.read(id, DELETE_CUTOFF_FILE_NAME).await?,
                 is_undone: known.undone.contains(&id),
                 is_named: undo.deletes.contains(&id),
             });
         }
         // Ignore a delete request given to `--undo` if it began before the snapshot was taken. The snapshot already lacks the deleted rows,
         // so restoring it cannot undo that request.
-        deletes.retain(|delete| !(delete.is_named && own.has(delete.id, REQUEST_FILE)));
+        deletes.retain(|delete| !(delete.is_named && own.has(delete.id, DELETE_REQUEST_FILE_NAME)));
         Ok(deletes)
     }
 
@@ -196,8 +197,8 @@ impl Run<'_> {
 /// Reads the request of a delete from the last of the `sources` that has a readable copy.
 async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result<StoredDeleteRequest> {
     let mut outcome = Ok(None);
-    for source in sources.iter().rev().filter(|source| source.has(id, REQUEST_FILE)) {
-        outcome = source.read(id, REQUEST_FILE).await;
+    for source in sources.iter().rev().filter(|source| source.has(id, DELETE_REQUEST_FILE_NAME)) {
+        outcome = source.read(id, DELETE_REQUEST_FILE_NAME).await;
         if outcome.is_ok() {
             break;
         }

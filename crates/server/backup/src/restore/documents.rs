@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_catalog::delete_objects::{
-    DeleteCutoff, EMPTIED_FILE_PREFIX, FENCE_FILE, REQUEST_FILE, StoredDeleteRequest, encode_with_checksum,
+    DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
+    encode_with_checksum,
 };
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -41,8 +42,8 @@ impl Transfer<'_> {
         fence: &DeleteCutoff,
     ) -> anyhow::Result<[String; 2]> {
         let RestoreRequest { storage, report, .. } = self.run.request;
-        let fence_key = delete_key(&self.target.tenant, request.id, FENCE_FILE);
-        let request_key = delete_key(&self.target.tenant, request.id, REQUEST_FILE);
+        let fence_key = delete_key(&self.target.tenant, request.id, DELETE_CUTOFF_FILE_NAME);
+        let request_key = delete_key(&self.target.tenant, request.id, DELETE_REQUEST_FILE_NAME);
         // Write the fence (the log positions up to which the delete applies) first. Without it, the request would also remove rows that are
         // pushed after the restore.
         put(&storage.bucket, &fence_key, encode_with_checksum(fence).into(), *report).await?;
@@ -73,8 +74,9 @@ impl Transfer<'_> {
                 Some((id, _)) if self.plan.deletes.iter().any(|delete| delete.id == id) => {}
                 // Skip the objects of a delete request that refer to positions in write-ahead logs. In the target tenant, these positions
                 // would select different rows.
-                Some((_, name)) if name == FENCE_FILE || name.starts_with(EMPTIED_FILE_PREFIX) => {}
-                Some((id, REQUEST_FILE)) => requests.push((id, document)),
+                Some((_, name)) if name == DELETE_CUTOFF_FILE_NAME || name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX) => {
+                }
+                Some((id, DELETE_REQUEST_FILE_NAME)) => requests.push((id, document)),
                 Some(_) => documents.push(document),
             }
         }
@@ -83,8 +85,13 @@ impl Transfer<'_> {
         // Write each request last, because the compactor starts a delete as soon as its request exists.
         for (id, request) in requests {
             let fence = DeleteCutoff::new(id.timestamp_ms() as i64, 0, BTreeMap::new());
-            put(&storage.bucket, &delete_key(target, id, FENCE_FILE), encode_with_checksum(&fence).into(), *report)
-                .await?;
+            put(
+                &storage.bucket,
+                &delete_key(target, id, DELETE_CUTOFF_FILE_NAME),
+                encode_with_checksum(&fence).into(),
+                *report,
+            )
+            .await?;
             self.copy_documents(&[request]).await?;
         }
         Ok(())

@@ -13,14 +13,14 @@ use super::choice::describe_too_early;
 use super::directory::WantedDirectory;
 use super::plan::RestoreMode;
 use super::tenant::RestoredDirectory;
-use super::{RestoreCounts, RestoreRequest, Run, TENANTS_AT_ONCE, installation_key};
+use super::{RestoreRequest, RestoredProfileCounts, Run, TENANTS_AT_ONCE, installation_key};
 use crate::format_timestamp;
 use crate::history::PartVersion;
 use crate::manifest::{DIRECTORY, Manifest};
 use crate::timeline::{SnapshotTime, select};
 
 impl Run<'_> {
-    pub(super) async fn restore_installation(&self) -> anyhow::Result<RestoreCounts> {
+    pub(super) async fn restore_installation(&self) -> anyhow::Result<RestoredProfileCounts> {
         let RestoreRequest { storage, report, .. } = self.request;
         let chosen = self.choose_manifest()?;
         let is_repeated = self.earlier_restores.contains(&installation_key(chosen));
@@ -163,7 +163,10 @@ impl Run<'_> {
                 ));
             }
             if let Some(lives) = self.history.describe_lives(name) {
-                report.note(format!("{name}: this snapshot has life {}, and {lives}", part.settings.life_number()));
+                report.note(format!(
+                    "{name}: this snapshot has life {}, and {lives}",
+                    part.settings.count_earlier_tenants_with_same_name()
+                ));
             }
         }
         for tenant in newest.tenant_ids().filter(|tenant| !chosen.tenants.contains_key(tenant.as_str())) {

@@ -10,13 +10,13 @@ use futures::stream::{self, StreamExt as _};
 use super::choice::{Candidate, SnapshotCriteria, choose};
 use super::deletes::{KnownDeletes, group_by_delete};
 use super::plan::RestoreMode;
-use super::{RestoreCounts, RestoreRequest, Run, TENANTS_AT_ONCE, TenantOutcome};
+use super::{RestoreRequest, RestoredProfileCounts, Run, TENANTS_AT_ONCE, TenantOutcome};
 use crate::history::PartVersion;
 use crate::index::IndexEntry;
 use crate::objects::is_missing_or_damaged;
 
 impl Run<'_> {
-    pub(super) async fn restore_named(&self) -> anyhow::Result<RestoreCounts> {
+    pub(super) async fn restore_named(&self) -> anyhow::Result<RestoredProfileCounts> {
         let RestoreRequest { storage, tenants, undo, report, .. } = self.request;
         ensure!(
             undo.tokens.is_empty(),

@@ -43,7 +43,7 @@ pub(super) enum Kinship {
 
 impl Life<'_> {
     pub(super) fn id(self) -> TenantLife {
-        TenantLife { tenant: self.tenant.clone(), number: self.settings.life_number() }
+        TenantLife { tenant: self.tenant.clone(), number: self.settings.count_earlier_tenants_with_same_name() }
     }
 
     /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.

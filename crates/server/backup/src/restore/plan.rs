@@ -156,7 +156,11 @@ impl Run<'_> {
     async fn inspect(&self, name: &TenantId, directory: &TenantDirectoryCopy) -> anyhow::Result<StoredTenant> {
         let storage = self.request.storage;
         let is_unused = self.is_unused(name).await?;
-        let catalog = if is_unused { CatalogState::default() } else { storage.catalog.read_repaired(name).await?.0 };
+        let catalog = if is_unused {
+            CatalogState::default()
+        } else {
+            storage.catalog.read_state_with_in_memory_repair(name).await?.0
+        };
         let mut known = KnownDeletes::default();
         known.add(&group_by_delete(storage.list_deletes(name).await?.into_iter().map(IndexEntry::from_listing)));
         Ok(StoredTenant {
@@ -172,7 +176,9 @@ impl Run<'_> {
     /// Whether the storage has no objects of the tenant, apart from those of an interrupted restore that no server has used.
     pub(super) async fn is_unused(&self, tenant: &TenantId) -> anyhow::Result<bool> {
         let RestoreRequest { storage, .. } = self.request;
-        if storage.bucket.head(&restoring_key(tenant)).await?.is_some() && !storage.catalog.has_commits(tenant).await? {
+        if storage.bucket.get_object_metadata(&restoring_key(tenant)).await?.is_some()
+            && !storage.catalog.has_commits(tenant).await?
+        {
             return Ok(true);
         }
         // Check the objects too, because some object stores still list a folder after it was emptied.

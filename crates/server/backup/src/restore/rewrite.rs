@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use flamelake_block::meta::BlockMeta;
-use flamelake_compactor::{BlockRewrite, ProfilesBySeries};
+use flamelake_compactor::{BlockRewrite, ProfileIdsBySeries};
 use flamelake_model::{Labels, ProfileId};
 
 use super::deletes::Delete;
@@ -39,12 +39,13 @@ impl Transfer<'_> {
         let mut folder = None;
         for Delete { id, predicate, .. } in self.list_deletes_of(&source.meta) {
             let Some(block) = &rest else { break };
-            if !block.place.catalog.find_matches(tenant, block.meta.ulid, &[predicate]).await?[0] {
+            if !block.place.catalog.check_which_predicates_match_block(tenant, block.meta.ulid, &[predicate]).await?[0]
+            {
                 continue;
             }
             // If a previous delete request has rewritten the block, it is already in the temporary folder. Otherwise copy it there.
             let staged = if folder.is_some() { block.clone() } else { stage(block).await? };
-            let meta = self.prepare_rewrite(&staged).apply_delete(*id, predicate).await?;
+            let meta = self.prepare_rewrite(&staged).rewrite_without_deleted_rows(*id, predicate).await?;
             rest = meta.map(|meta| LocatedBlock::new(&staged.place, tenant, &meta));
             folder = Some(staged.place);
         }
@@ -65,13 +66,13 @@ impl Transfer<'_> {
         source: &LocatedBlock,
         profiles: BTreeMap<Labels, Vec<ProfileId>>,
     ) -> anyhow::Result<Option<LocatedBlock>> {
-        let mut sorted = ProfilesBySeries::new();
+        let mut sorted = ProfileIdsBySeries::new();
         for (series, mut ids) in profiles {
             ids.sort_unstable();
             sorted.insert(series, ids.into());
         }
         let staged = stage(source).await?;
-        let meta = self.prepare_rewrite(&staged).keep_only(&sorted).await?;
+        let meta = self.prepare_rewrite(&staged).rewrite_with_only_profiles(&sorted).await?;
         Ok(meta.map(|meta| LocatedBlock::new(&staged.place, &staged.tenant, &meta)))
     }
 
@@ -81,7 +82,7 @@ impl Transfer<'_> {
             bucket: &staged.place.bucket,
             tenant: &staged.tenant,
             source: &staged.meta,
-            result: staged.place.catalog.next_block_id_after(catalog, &[staged.meta.ulid]),
+            result: staged.place.catalog.next_block_id_after_replaced_blocks(catalog, &[staged.meta.ulid]),
             is_format_2: catalog.is_format_2_or_later(),
             rows_bytes_max: ROWS_BYTES_MAX,
         }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::{RestoreAdmissionRequest, RestoreTargetDirectory, TenantDirectoryCopy, TenantSettings};
-use flamelake_catalog::delete_objects::{DeleteUndoRecord, UNDONE_FILE, encode_with_checksum};
+use flamelake_admin::{PrepareTargetTenantRequest, RestoreTargetDirectory, TenantDirectoryCopy, TenantSettings};
+use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_with_checksum};
 use flamelake_model::{TenantId, TenantLife};
 
 use super::census::Census;
@@ -13,7 +13,7 @@ use super::deletes::delete_key;
 use super::permission::Relation;
 use super::plan::{Method, Plan, RestoreMode, Scope, restoring_key};
 use super::transfer::{Faults, Transfer};
-use super::{RestoreCounts, RestoreRequest, Run, TenantOutcome};
+use super::{RestoreRequest, RestoredProfileCounts, Run, TenantOutcome};
 use crate::history::PartVersion;
 use crate::objects::put;
 use crate::{ProgressEvent, format_timestamp};
@@ -40,7 +40,7 @@ impl Run<'_> {
         installation: Option<RestoredDirectory<'_>>,
     ) -> TenantOutcome {
         let faults = Faults::new(self.request.report, tenant);
-        let mut restored = RestoreCounts::default();
+        let mut restored = RestoredProfileCounts::default();
         let mut is_undo = false;
         for version in versions {
             match Box::pin(self.restore_version(*version, directory, installation, &faults)).await {
@@ -70,7 +70,7 @@ impl Run<'_> {
         directory: &RestoreTargetDirectory,
         installation: Option<RestoredDirectory<'_>>,
         faults: &Faults<'_>,
-    ) -> anyhow::Result<(RestoreCounts, Scope)> {
+    ) -> anyhow::Result<(RestoredProfileCounts, Scope)> {
         let tenant = faults.tenant;
         let plan = match installation {
             Some(installation) => self.plan(tenant, version, installation.records, RestoreMode::Installation).await?,
@@ -84,7 +84,8 @@ impl Run<'_> {
         self.report_deletes(&plan);
 
         let settings = self.admit(&plan, directory, installation).await?;
-        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.life_number() };
+        let target =
+            TenantLife { tenant: plan.target.name.clone(), number: settings.count_earlier_tenants_with_same_name() };
         let transfer = Transfer { run: self, directory, plan: &plan, target, settings, faults };
         let tally = match plan.method {
             Method::Checkpoint => {
@@ -103,7 +104,7 @@ impl Run<'_> {
         if faults.is_empty() {
             transfer.finish().await?;
         }
-        Ok((RestoreCounts { expected: tally.expected, found: tally.found }, plan.scope))
+        Ok((RestoredProfileCounts { expected: tally.expected, found: tally.found }, plan.scope))
     }
 
     /// Creates or updates the target tenant in the list of tenants, and returns its settings. Do this before writing its blocks. Otherwise
@@ -125,7 +126,7 @@ impl Run<'_> {
             return Ok(target.settings.clone());
         }
 
-        let admission = RestoreAdmissionRequest {
+        let admission = PrepareTargetTenantRequest {
             target: &target.name,
             seen: &target.settings,
             source: &snapshot.life().id(),
@@ -139,7 +140,7 @@ impl Run<'_> {
         let name = &target.name;
         self.request.report.note(format!(
             "{name}: its retention is {}. Limits from runtime-config.file are not in the backup, and tokens are restored only by a full restore",
-            settings.retention_text().unwrap_or("the server's configured value")
+            settings.retention_period_as_text().unwrap_or("the server's configured value")
         ));
         if settings.is_suspended() {
             self.request.report.note(format!(
@@ -159,7 +160,9 @@ impl Run<'_> {
         let versions = self.history.list_versions(snapshot.tenant.as_str());
         let backed_up = versions.iter().map(|version| &version.part.settings);
         let mut known = backed_up.chain([&target.settings].into_iter().filter(|_| target.has_record));
-        let last = known.rfind(|settings| settings.life_number() == snapshot.settings.life_number());
+        let last = known.rfind(|settings| {
+            settings.count_earlier_tenants_with_same_name() == snapshot.settings.count_earlier_tenants_with_same_name()
+        });
         let is_suspended_since = target.name == snapshot.tenant && last.is_some_and(TenantSettings::is_suspended);
         snapshot.settings.is_suspended() || is_suspended_since
     }
@@ -171,7 +174,10 @@ impl Run<'_> {
         let tenant = &snapshot.tenant;
         report.note(format!("{tenant}: restoring the snapshot of {}", format_timestamp(snapshot.at_ms)));
         if let Some(lives) = self.history.describe_lives(tenant.as_str()) {
-            report.note(format!("{tenant}: this is life {}, and {lives}", snapshot.settings.life_number()));
+            report.note(format!(
+                "{tenant}: this is life {}, and {lives}",
+                snapshot.settings.count_earlier_tenants_with_same_name()
+            ));
         }
         if target.name != *tenant && stored.tenant_settings(tenant).is_being_removed() {
             report.note(format!(
@@ -180,16 +186,21 @@ impl Run<'_> {
         }
         if !plan.knows_all_deletes {
             let versions = self.history.list_versions(tenant.as_str());
-            let last =
-                versions.iter().rfind(|version| version.part.settings.life_number() == snapshot.settings.life_number());
+            let last = versions.iter().rfind(|version| {
+                version.part.settings.count_earlier_tenants_with_same_name()
+                    == snapshot.settings.count_earlier_tenants_with_same_name()
+            });
             let known_ms = last.map_or(snapshot.at_ms, |version| version.date().at_ms);
             report.note(format!(
                 "{tenant}: deletes of this tenant after {} are not in the backup: repeat them",
                 format_timestamp(known_ms)
             ));
         }
-        let retention = snapshot.settings.retention_text();
-        if plan.relation == Relation::Itself && target.has_record && target.settings.retention_text() != retention {
+        let retention = snapshot.settings.retention_period_as_text();
+        if plan.relation == Relation::Itself
+            && target.has_record
+            && target.settings.retention_period_as_text() != retention
+        {
             let retention = retention.unwrap_or("the server's configured value");
             report.note(format!(
                 "{tenant}: the tenant's current limits are kept. In the snapshot, its retention was {retention}"
@@ -254,8 +265,8 @@ impl Transfer<'_> {
         let Plan { snapshot, deletes, scope, .. } = self.plan;
         // Mark the delete requests that were undone, so that later restores do not delete the same profiles again.
         for delete in deletes.iter().filter(|delete| !delete.is_applied()) {
-            let key = delete_key(&self.target.tenant, delete.id, UNDONE_FILE);
-            if storage.bucket.head(&key).await?.is_none() {
+            let key = delete_key(&self.target.tenant, delete.id, DELETE_UNDO_RECORD_FILE_NAME);
+            if storage.bucket.get_object_metadata(&key).await?.is_none() {
                 let undone = DeleteUndoRecord::new(storage.now_ms(), snapshot.at_ms);
                 put(&storage.bucket, &key, encode_with_checksum(&undone).into(), *report).await?;
             }

@@ -55,14 +55,14 @@ pub(super) struct Transfer<'a> {
 
 impl Transfer<'_> {
     pub(super) fn new_restore_credit(&self) -> RestoredProfilesRecorder {
-        self.directory.new_restored_profiles_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
+        self.directory.new_billing_exemption_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
     }
 
     /// Fails if the target tenant has been erased since its restore began.
     pub(super) async fn check_life(&self) -> anyhow::Result<()> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
         ensure!(
-            now.life_number() == self.target.number && !now.is_erased(),
+            now.count_earlier_tenants_with_same_name() == self.target.number && !now.is_erased(),
             "the restore has stopped, because the tenant was removed during its restore"
         );
         Ok(())

@@ -8,15 +8,15 @@ use flamelake_model::TenantId;
 
 /// The deletes, tokens and tenants that were given to `--undo`.
 #[derive(Clone, Debug, Default)]
-pub struct UndoList {
+pub struct ChangesToUndo {
     pub(super) deletes: BTreeSet<Ulid>,
     pub(super) tokens: BTreeSet<String>,
     pub(super) tenants: BTreeSet<TenantId>,
 }
 
-impl UndoList {
+impl ChangesToUndo {
     /// Adds the id of a delete, `token:NAME` or `tenant:NAME`.
-    pub fn add(&mut self, flag_value: &str) -> anyhow::Result<()> {
+    pub fn add_flag_value(&mut self, flag_value: &str) -> anyhow::Result<()> {
         // A value without a prefix is the id of a delete.
         let (kind, name) = flag_value.trim().split_once(':').unwrap_or(("delete", flag_value.trim()));
         let is_known = match kind.to_ascii_lowercase().as_str() {

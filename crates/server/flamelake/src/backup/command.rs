@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::bail;
-use flamelake_backup::UndoList;
-use flamelake_cli::{ExitError, parse_time};
-use flamelake_config::{Flags, parse_duration};
+use flamelake_backup::ChangesToUndo;
+use flamelake_cli::{ErrorWithExitCode, parse_time};
+use flamelake_config::{CommandLineFlags, parse_duration};
 use flamelake_model::TenantId;
 
 use super::now_ms;
@@ -22,7 +22,7 @@ pub(crate) struct Command {
 pub(super) enum Action {
     Backup(BackupFlags),
     List { is_json: bool },
-    Restore { at_ms: Option<i64>, new_name: Option<TenantId>, undo: UndoList },
+    Restore { at_ms: Option<i64>, new_name: Option<TenantId>, undo: ChangesToUndo },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -36,20 +36,20 @@ pub(super) struct BackupFlags {
 
 impl Command {
     /// Parses a backup command, and removes its flags from `flags`. Returns `None` if `words` name a different command.
-    pub(crate) fn take(words: &[&str], flags: &mut Flags) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn take(words: &[&str], flags: &mut CommandLineFlags) -> anyhow::Result<Option<Self>> {
         let action = match words.first() {
             Some(&"backup") => take_backup(flags)?,
             Some(&"restore") => take_restore(flags)?,
-            Some(&"snapshots") => match flags.take("output").map(|it| it.to_ascii_lowercase()).as_deref() {
+            Some(&"snapshots") => match flags.take_flag_value("output").map(|it| it.to_ascii_lowercase()).as_deref() {
                 None | Some("text" | "table") => Action::List { is_json: false },
                 Some("json") => Action::List { is_json: true },
-                Some(other) => bail!(ExitError::Usage(format!("--output {other:?}: expected text or json"))),
+                Some(other) => bail!(ErrorWithExitCode::Usage(format!("--output {other:?}: expected text or json"))),
             },
             _ => return Ok(None),
         };
         let tenants: BTreeSet<_> = words[1..].iter().map(|name| parse_tenant(name)).collect::<Result<_, _>>()?;
         if matches!(action, Action::Restore { new_name: Some(_), .. }) && tenants.len() != 1 {
-            bail!(ExitError::usage_error(
+            bail!(ErrorWithExitCode::usage_error(
                 "--as requires exactly one tenant: write flamelake admin restore TENANT --as NAME"
             ));
         }
@@ -57,47 +57,57 @@ impl Command {
     }
 }
 
-fn take_backup(flags: &mut Flags) -> anyhow::Result<Action> {
+fn take_backup(flags: &mut CommandLineFlags) -> anyhow::Result<Action> {
     let parse = |text: String| {
         parse_duration(&text.to_ascii_lowercase()).ok_or_else(|| {
-            ExitError::usage_error(format!("--keep {text:?}: expected a duration such as 7d, or 0 for one snapshot"))
+            ErrorWithExitCode::usage_error(format!(
+                "--keep {text:?}: expected a duration such as 7d, or 0 for one snapshot"
+            ))
         })
     };
     Ok(Action::Backup(BackupFlags {
-        keep: flags.take("keep").map(parse).transpose()?,
+        keep: flags.take_flag_value("keep").map(parse).transpose()?,
         force_replace: take_switch(flags, "replace")?,
         verify_all: take_switch(flags, "verify")?,
         is_watched: !take_switch(flags, "no-alerts")?,
     }))
 }
 
-fn take_restore(flags: &mut Flags) -> anyhow::Result<Action> {
-    let mut undo = UndoList::default();
+fn take_restore(flags: &mut CommandLineFlags) -> anyhow::Result<Action> {
+    let mut undo = ChangesToUndo::default();
     for (_, text) in flags.given.extract_if(.., |(key, _)| key == "undo") {
-        undo.add(&text).map_err(ExitError::usage_error)?;
+        undo.add_flag_value(&text).map_err(ErrorWithExitCode::usage_error)?;
     }
-    let parse =
-        |text: String| parse_time(&text, now_ms()).map_err(|why| ExitError::usage_error(format!("--at: {why}")));
+    let parse = |text: String| {
+        parse_time(&text, now_ms()).map_err(|why| ErrorWithExitCode::usage_error(format!("--at: {why}")))
+    };
     // If `--at` is a whole second, extend it to the end of that second. For example, 10:00:00 then selects a snapshot taken at
     // 10:00:00.250.
-    let at_ms = flags.take("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms });
-    Ok(Action::Restore { at_ms, new_name: flags.take("as").map(|name| parse_tenant(&name)).transpose()?, undo })
+    let at_ms =
+        flags.take_flag_value("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms });
+    Ok(Action::Restore {
+        at_ms,
+        new_name: flags.take_flag_value("as").map(|name| parse_tenant(&name)).transpose()?,
+        undo,
+    })
 }
 
-fn take_switch(flags: &mut Flags, name: &str) -> anyhow::Result<bool> {
-    match flags.take(name).as_deref() {
+fn take_switch(flags: &mut CommandLineFlags, name: &str) -> anyhow::Result<bool> {
+    match flags.take_flag_value(name).as_deref() {
         None | Some("false") => Ok(false),
         Some("" | "true") => Ok(true),
-        Some(word) => bail!(ExitError::Usage(format!("--{name} takes no value: write {word} before the flags"))),
+        Some(word) => {
+            bail!(ErrorWithExitCode::Usage(format!("--{name} takes no value: write {word} before the flags")))
+        }
     }
 }
 
 fn parse_tenant(name: &str) -> anyhow::Result<TenantId> {
-    TenantId::parse(name).map_err(|error| ExitError::usage_error(format!("tenant {name:?}: {error}")))
+    TenantId::parse(name).map_err(|error| ErrorWithExitCode::usage_error(format!("tenant {name:?}: {error}")))
 }
 
 /// Removes the flags `--backup.X`, and returns them as `--storage.X`. `--backup.config.file` becomes `--config.file`.
-pub(crate) fn take_place(flags: &mut Flags) -> anyhow::Result<Flags> {
+pub(crate) fn take_place(flags: &mut CommandLineFlags) -> anyhow::Result<CommandLineFlags> {
     let own = flags.given.extract_if(.., |(key, _)| key.starts_with("backup."));
     let rename = |key: String| key.replacen("backup.", if key == "backup.config.file" { "" } else { "storage." }, 1);
     // The flag parser does not know that keys such as `--backup.s3.insecure` are booleans, so supply their value here.
@@ -111,9 +121,9 @@ pub(crate) fn take_place(flags: &mut Flags) -> anyhow::Result<Flags> {
         .iter()
         .any(|(key, _)| matches!(key.as_str(), "storage.backend" | "storage.filesystem.dir" | "config.file"))
     {
-        bail!(ExitError::usage_error(
+        bail!(ErrorWithExitCode::usage_error(
             "specify the location of the backup with --backup.filesystem.dir=FOLDER, or with --backup.backend and its flags (docs/runbooks/backup.md)"
         ));
     }
-    Ok(Flags { given })
+    Ok(CommandLineFlags { given })
 }

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_backup::BackupOutcomes;
+use flamelake_backup::BackupFailuresAndErasures;
 use flamelake_model::TenantId;
-use flamelake_object_storage::backup_status::{ALL_TENANTS, BackupOutcome, BackupRun};
+use flamelake_object_storage::backup_status::{ALL_TENANTS_PLACEHOLDER, BackupOutcome, BackupRunResult};
 
 /// The location and the tenants of a backup run.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub(super) struct Job {
 
 impl Job {
     /// Builds the status record. `outcomes` is `None` if the whole run has failed.
-    pub(super) fn to_run(&self, outcomes: Option<&BackupOutcomes>, ended_ms: i64) -> BackupRun {
+    pub(super) fn to_run(&self, outcomes: Option<&BackupFailuresAndErasures>, ended_ms: i64) -> BackupRunResult {
         let common = match outcomes {
             _ if !self.is_watched => BackupOutcome::Retired,
             Some(outcomes) if !outcomes.has_shared_fault => BackupOutcome::Succeeded,
@@ -26,13 +26,13 @@ impl Job {
         };
         let mut by_tenant = BTreeMap::from_iter(self.tenants.iter().map(|tenant| (tenant.to_string(), common)));
         if self.tenants.is_empty() {
-            by_tenant.insert(ALL_TENANTS.to_owned(), common);
+            by_tenant.insert(ALL_TENANTS_PLACEHOLDER.to_owned(), common);
         }
         if let Some(outcomes) = outcomes.filter(|_| self.is_watched) {
             by_tenant.extend(outcomes.erased.iter().map(|tenant| (tenant.to_string(), BackupOutcome::Retired)));
             by_tenant.extend(outcomes.failed.iter().map(|tenant| (tenant.to_string(), BackupOutcome::Failed)));
         }
-        BackupRun {
+        BackupRunResult {
             place: self.place.clone(),
             began_ms: self.began_ms,
             ended_ms,

@@ -55,7 +55,7 @@ impl ServerRecord {
     }
 
     pub(super) async fn exists(bucket: &Bucket, number: u64) -> Result<bool, StorageError> {
-        Ok(bucket.head(&key(number)).await?.is_some())
+        Ok(bucket.get_object_metadata(&key(number)).await?.is_some())
     }
 
     /// Writes the record. Returns `false` if another server has already taken the number.

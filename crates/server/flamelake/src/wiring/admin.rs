@@ -8,7 +8,7 @@ use flamelake_api::roles::meter::UsageMeter;
 use flamelake_auth::TokensFile;
 use flamelake_ingester::Ingester;
 use flamelake_model::TenantId;
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::PortRoutes;
 
 use super::store::Store;
@@ -34,12 +34,14 @@ pub(super) async fn build(
         ingesters: local.admin_targets(deps.cluster),
         members: Arc::clone(&deps.inquiries) as _,
         meters,
-        owns: deps.roles.has(Role::Compactor).then(|| Box::new(owns) as _),
-        forget_head: Box::new(move |tenant| ingester.as_ref().is_none_or(|ingester| ingester.forget_tenant(tenant))),
+        owns: deps.roles.has(ClusterRole::Compactor).then(|| Box::new(owns) as _),
+        forget_head: Box::new(move |tenant| {
+            ingester.as_ref().is_none_or(|ingester| ingester.forget_tenant_if_fully_flushed(tenant))
+        }),
         cleanup_interval: deps.settings.compactor.cleanup_interval,
         registry: deps.registry.clone(),
     });
-    deps.inquiries.register(BroadcastTopic::Admin, &admin);
+    deps.inquiries.register_topic_handler(BroadcastTopic::Admin, &admin);
     admin.load_tenants_and_tokens().await;
     let contribution = Contribution {
         public: PortRoutes::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),

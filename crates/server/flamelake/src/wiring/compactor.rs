@@ -6,11 +6,12 @@ use flamelake_admin::{AdminService, TenantDirectory};
 use flamelake_api::roles::inquiry::BroadcastTopic;
 use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
-    Compactor, CompactorDeps, CompactorPosition, TenantOwnership, compactor_service, delete_routes, status_routes,
+    Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,
+    compactor_status_routes, delete_api_routes,
 };
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::PortRoutes;
 
 use super::store::Store;
@@ -19,7 +20,7 @@ use crate::contribution::Contribution;
 use crate::{backup_gauges, retention_size};
 
 pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: Arc<AdminService>) -> Contribution {
-    if !deps.roles.has(Role::Compactor) {
+    if !deps.roles.has(ClusterRole::Compactor) {
         return Contribution::default();
     }
     let members = (!deps.cluster.is_single_server()).then(|| deps.cluster.members());
@@ -36,14 +37,14 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
             registry: deps.registry.clone(),
         },
     );
-    let compactor = compactor.with_size_limit(retention_size::bytes_for_tenants(deps.settings));
+    let compactor = compactor.with_total_storage_limit(retention_size::bytes_for_tenants(deps.settings));
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
-    let compactor = Arc::new(compactor.with_derived_data(Arc::new(findings)).with_derived_data(admin));
-    deps.inquiries.register(BroadcastTopic::StoredBytes, &compactor);
+    let compactor = Arc::new(compactor.with_derived_data_store(Arc::new(findings)).with_derived_data_store(admin));
+    deps.inquiries.register_topic_handler(BroadcastTopic::StoredBytes, &compactor);
     let contribution = Contribution {
-        operators: PortRoutes::new().with_http_routes(status_routes(Arc::clone(&compactor))),
-        guarded: delete_routes(Arc::clone(&compactor), deps.settings.tenancy()),
-        members: PortRoutes::new().with_grpc_service(compactor_service(Arc::clone(&compactor))),
+        operators: PortRoutes::new().with_http_routes(compactor_status_routes(Arc::clone(&compactor))),
+        guarded: delete_api_routes(Arc::clone(&compactor), deps.settings.tenancy()),
+        members: PortRoutes::new().with_grpc_service(compactor_status_grpc_service(Arc::clone(&compactor))),
         ..Contribution::default()
     };
     let backups =
@@ -69,12 +70,12 @@ impl TenantOwnership for OwnedTenants {
         !self.directory.may_compact(tenant)
     }
 
-    fn seat(&self) -> Option<CompactorPosition> {
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
         self.members
             .as_ref()?
-            .compactor_position()
+            .local_compactor_index_and_count()
             .filter(|(_, count)| *count > 1)
-            .map(|(index, count)| CompactorPosition { index, count })
+            .map(|(index, count)| CompactorIndexAndCount { index, count })
     }
 
     fn is_ready(&self) -> bool {

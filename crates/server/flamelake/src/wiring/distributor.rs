@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flamelake_api::roles::IngesterAppendApi;
 use flamelake_api::roles::inquiry::BroadcastTopic;
 use flamelake_debuginfo::DebugInfoUploads;
-use flamelake_distributor::{Distributor, DistributorCount, DistributorDeps, RouteDeps, RoutedIngesters};
-use flamelake_ring::Role;
+use flamelake_distributor::{Distributor, DistributorCount, DistributorDeps, IngesterRouter, IngesterRouterDeps};
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::{PortRoutes, RpcRouter};
 
 use super::store::Store;
@@ -14,7 +14,7 @@ use super::{Deps, LocalRoles};
 use crate::contribution::Contribution;
 
 pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Contribution> {
-    if !deps.roles.has(Role::Distributor) {
+    if !deps.roles.has(ClusterRole::Distributor) {
         return Ok(Contribution::default());
     }
     let distributor = distributor(deps, store, local)?;
@@ -22,7 +22,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     let methods =
         flamelake_distributor::register_push_methods(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
     let meters = vec![Arc::clone(distributor.usage_meter())];
-    deps.inquiries.register(BroadcastTopic::Pushes, &distributor);
+    deps.inquiries.register_topic_handler(BroadcastTopic::Pushes, &distributor);
     let routes = flamelake_distributor::ingest_routes(distributor, deps.settings.tenancy());
     Ok(Contribution {
         public: PortRoutes::new().with_rpc_methods(methods).with_http_routes(routes),
@@ -33,7 +33,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
 
 /// Builds the routes of three reports that cover all distributors: refused pushes, ingestion costs, and label cardinality.
 pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
-    let refusals = flamelake_distributor::report_routes(
+    let refusals = flamelake_distributor::push_statistics_routes(
         Arc::clone(&deps.inquiries) as _,
         deps.settings.tenancy(),
         Arc::clone(deps.clock),
@@ -44,7 +44,7 @@ pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
 /// Builds the service for uploads of debug information, which go directly to the bucket and bypass the ingesters.
 pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
     let config = &deps.settings.symbolizer;
-    if !config.enabled || !deps.roles.has(Role::Distributor) {
+    if !config.enabled || !deps.roles.has(ClusterRole::Distributor) {
         return Contribution::default();
     }
     let clock = Arc::clone(deps.clock);
@@ -58,12 +58,13 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
 
 fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {
     let ring = deps.cluster.ring_handle();
-    let distributors = DistributorCount(Arc::new(move || ring.snapshot().count_usable_members(Role::Distributor)));
+    let distributors =
+        DistributorCount(Arc::new(move || ring.snapshot().count_usable_members(ClusterRole::Distributor)));
     let ingester: Arc<dyn IngesterAppendApi> = match &local.ingester {
         Some(ingester) if deps.cluster.is_single_server() => Arc::clone(ingester) as _,
-        _ => Arc::new(RoutedIngesters::new(
+        _ => Arc::new(IngesterRouter::new(
             &deps.settings.distributor,
-            RouteDeps {
+            IngesterRouterDeps {
                 members: deps.cluster.members(),
                 clock: Arc::clone(deps.clock),
                 distributors: distributors.clone(),

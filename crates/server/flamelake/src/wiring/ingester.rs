@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::IngesterApi;
-use flamelake_ingester::{Ingester, IngesterDeps, ingester_service};
+use flamelake_ingester::{Ingester, IngesterDeps, ingester_grpc_service};
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::PortRoutes;
 
 use super::store::Store;
@@ -25,7 +25,7 @@ pub(super) struct LocalIngester {
 
 /// Builds and starts the ingester. Returns after the write-ahead logs of earlier runs have been replayed.
 pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Option<LocalIngester>, Contribution)> {
-    if !deps.roles.has(Role::Ingester) {
+    if !deps.roles.has(ClusterRole::Ingester) {
         return Ok((None, Contribution::default()));
     }
     let (ingester, ownership) = start(deps, store).await?;
@@ -34,7 +34,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let api = deps
         .cluster
         .wrap_ingester_with_admission(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
-    let service = ingester_service(Arc::clone(&api), deps.message_bytes_max());
+    let service = ingester_grpc_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution =
         Contribution { members: PortRoutes::new().with_grpc_service(service), ..Contribution::default() };
     let running = Arc::clone(&ingester);
@@ -56,9 +56,10 @@ async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Opti
     };
     let (logs, registrar) = match &takeover {
         Some(takeover) => (Arc::clone(&takeover.logs), Arc::clone(&takeover.ownership) as _),
-        None => {
-            (open_log_store(&journal, &store.bucket, Arc::clone(deps.clock), deps.registry)?, deps.cluster.registrar())
-        }
+        None => (
+            open_log_store(&journal, &store.bucket, Arc::clone(deps.clock), deps.registry)?,
+            deps.cluster.ring_registrar(),
+        ),
     };
     leftovers::remove(settings, deps.clock).await;
     let ingester_deps = IngesterDeps {
@@ -70,7 +71,7 @@ async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Opti
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
     };
-    let name = deps.cluster.own_id().as_str();
+    let name = deps.cluster.local_member_id().as_str();
     let ingester = Ingester::start(name, settings.ingester.clone(), journal, ingester_deps).await?;
     let Some(takeover) = takeover else { return Ok((ingester, None)) };
     let ownership = Arc::clone(&takeover.ownership);

@@ -7,9 +7,9 @@ use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, TenantOwnershipCheck};
 use flamelake_model::TenantId;
-use flamelake_querier::{Querier, QuerierDeps, ServiceFindingsCallback, ShardedGateways};
-use flamelake_recording_rules::{RecordingRules, RecordingRulesDeps, RuleOwnership};
-use flamelake_ring::Role;
+use flamelake_querier::{Querier, QuerierDeps, ServiceFindingsCallback, ShardedStoreGatewayClient};
+use flamelake_recording_rules::{RecordingRuleOwnership, RecordingRules, RecordingRulesDeps};
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::PortRoutes;
 use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, TenantSettingsService};
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
@@ -20,11 +20,11 @@ use crate::adhoc_formats;
 use crate::contribution::Contribution;
 
 pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Contribution> {
-    if !deps.roles.has(Role::Querier) {
+    if !deps.roles.has(ClusterRole::Querier) {
         return Ok(Contribution::default());
     }
     let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
-    let querier = querier(deps, store, local).with_own_code_corrections(Arc::new(settings.clone()));
+    let querier = querier(deps, store, local).with_user_code_classification_rules(Arc::new(settings.clone()));
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &querier)?;
     let watched = querier.clone();
@@ -38,7 +38,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         mcp_queries(deps, &querier, &findings),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
-        public(PortRoutes::new().with_http_routes(flamelake_web::routes())),
+        public(PortRoutes::new().with_http_routes(flamelake_web::web_ui_routes())),
         public(PortRoutes::new().with_rpc_methods(settings.rpc_routes())),
         public(
             PortRoutes::new()
@@ -57,7 +57,11 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     let config = deps.settings.querier.clone();
     let gateways: Arc<dyn StoreGatewayApi> = match &local.gateway {
         Some(gateway) if deps.cluster.is_single_server() => Arc::clone(gateway),
-        _ => Arc::new(ShardedGateways::new(deps.cluster.members(), config.partial_results, Arc::clone(deps.clock))),
+        _ => Arc::new(ShardedStoreGatewayClient::new(
+            deps.cluster.members(),
+            config.partial_results,
+            Arc::clone(deps.clock),
+        )),
     };
     Querier::new(
         config,
@@ -105,7 +109,7 @@ fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) 
     let all = findings.clone();
     let of_service: ServiceFindingsCallback = Arc::new(move |tenants, service| {
         let all = all.clone();
-        Box::pin(async move { all.list_for_service_overview(&tenants, &service).await })
+        Box::pin(async move { all.list_open_findings_and_newest_releases(&tenants, &service).await })
     });
     querier
         .http_routes(tenancy)
@@ -158,9 +162,9 @@ impl OwnedTenants {
     }
 }
 
-impl RuleOwnership for OwnedTenants {
+impl RecordingRuleOwnership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.0.as_ref().is_none_or(|ring| ring.evaluates_rules_of(tenant)) && self.1.is_tenant_active(tenant)
+        self.0.as_ref().is_none_or(|ring| ring.evaluates_recording_rules_of(tenant)) && self.1.is_tenant_active(tenant)
     }
 }
 

@@ -20,10 +20,10 @@ pub(super) fn watch<F: Future<Output = ()> + Send + 'static>(
     let lives = deps.limits.lives();
     let clock = Arc::clone(deps.clock);
     let watch = async move {
-        let mut handled = lives.list_removal_counts();
+        let mut handled = lives.list_removal_counts_since_process_start();
         loop {
             clock.sleep(CHECK_EVERY).await;
-            for (tenant, endings) in lives.list_removal_counts() {
+            for (tenant, endings) in lives.list_removal_counts_since_process_start() {
                 if handled.insert(tenant.clone(), endings) != Some(endings) {
                     forget(tenant).await;
                 }

@@ -7,7 +7,7 @@ use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogStore};
 use flamelake_config::TenantLimits;
 use flamelake_debuginfo::{Symboliser, SymboliserDeps};
 use flamelake_object_storage::Bucket;
-use flamelake_ring::Role;
+use flamelake_ring::ClusterRole;
 
 use super::{Deps, removed_tenants};
 use crate::arbiter;
@@ -27,7 +27,7 @@ pub(super) struct Store {
 pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
     // Only the roles that write to the bucket test the object store at startup, so a read-only process needs no write permission.
-    if deps.roles.has(Role::Ingester) || deps.roles.has(Role::Compactor) {
+    if deps.roles.has(ClusterRole::Ingester) || deps.roles.has(ClusterRole::Compactor) {
         arbiter::check_store(&bucket, deps.settings, deps.clock).await?;
     }
     let config = deps.settings.catalog.clone();

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use flamelake_api::roles::StoreGatewayApi;
-use flamelake_object_storage::{LocalCache, LocalCacheConfig};
-use flamelake_ring::Role;
+use flamelake_object_storage::{ObjectDiskCache, ObjectDiskCacheConfig};
+use flamelake_ring::ClusterRole;
 use flamelake_rpc::PortRoutes;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps, store_gateway_service};
 
@@ -18,7 +18,7 @@ use crate::warm_up::WarmUp;
 type LocalGateway = Arc<dyn StoreGatewayApi>;
 
 pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Option<LocalGateway>, Contribution)> {
-    if !deps.roles.has(Role::StoreGateway) {
+    if !deps.roles.has(ClusterRole::StoreGateway) {
         return Ok((None, Contribution::default()));
     }
     let cache = local_cache(deps).await?;
@@ -38,7 +38,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
         gateway: gateway.clone(),
         catalog: Arc::clone(&store.catalog),
         ring: deps.cluster.ring_handle(),
-        own: deps.cluster.own_id().clone(),
+        own: deps.cluster.local_member_id().clone(),
     };
     let watched = gateway.clone();
     let forgetting = removed_tenants::watch(deps, "blocks of removed tenants", move |tenant| {
@@ -46,7 +46,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
         async move { gateway.evict_tenant_caches(&tenant).await }
     });
     let api: LocalGateway = Arc::new(gateway);
-    deps.cluster.members().set_gateway(Arc::clone(&api));
+    deps.cluster.members().set_local_store_gateway(Arc::clone(&api));
     let service = store_gateway_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: PortRoutes::new().with_grpc_service(service), ..forgetting };
     let contribution = contribution.with_finite_task("warm-up", warm_up.run());
@@ -60,7 +60,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
 }
 
 /// Opens the disk cache in front of the bucket, if one is configured.
-async fn local_cache(deps: &Deps<'_>) -> anyhow::Result<Option<LocalCache>> {
+async fn local_cache(deps: &Deps<'_>) -> anyhow::Result<Option<ObjectDiskCache>> {
     let StoreGatewayConfig { local_cache_dir, local_cache_bytes_max, local_cache_age_max, .. } =
         &deps.settings.store_gateway;
     if local_cache_dir.is_empty() {
@@ -68,10 +68,10 @@ async fn local_cache(deps: &Deps<'_>) -> anyhow::Result<Option<LocalCache>> {
     }
     let bytes_max = local_cache_bytes_max.0;
     let age_max = *local_cache_age_max;
-    let config = LocalCacheConfig { dir: local_cache_dir.into(), bytes_max, age_max };
+    let config = ObjectDiskCacheConfig { dir: local_cache_dir.into(), bytes_max, age_max };
     let clock = Arc::clone(deps.clock);
     let registry = deps.registry.clone();
-    let open = move || LocalCache::open(&config, clock, &registry);
+    let open = move || ObjectDiskCache::open(&config, clock, &registry);
     let opened = flamelake_runtime::spawn_blocking(open).await?;
     opened
         .map(Some)

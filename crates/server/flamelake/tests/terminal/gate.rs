@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use flamelake_testkit::{package_dir, tools};
+use flamelake_testkit::{cargo_package_dir, tools};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_flamelake");
 
@@ -124,8 +124,8 @@ func BenchmarkCheckout(b *testing.B) {
 #[test]
 fn the_script_for_pull_requests_finds_a_slower_go_benchmark() {
     let who = "the_script_for_pull_requests_finds_a_slower_go_benchmark";
-    if tools::find_program(who, "go", &["version"]).is_none()
-        || tools::find_program(who, "git", &["--version"]).is_none()
+    if tools::find_program_or_skip_test(who, "go", &["version"]).is_none()
+        || tools::find_program_or_skip_test(who, "git", &["--version"]).is_none()
     {
         return;
     }
@@ -133,7 +133,7 @@ fn the_script_for_pull_requests_finds_a_slower_go_benchmark() {
     let run = |script: &str| {
         let path = format!("{}:{}", Path::new(BINARY).parent().unwrap().display(), std::env::var("PATH").unwrap());
         let variables = [("PATH", &*path), ("RUNS", "5"), ("BENCHTIME", "200ms")];
-        let gate = package_dir().join("../../../deploy/ci/go-gate.sh");
+        let gate = cargo_package_dir().join("../../../deploy/ci/go-gate.sh");
         read(
             Command::new("sh")
                 .args(["-c", script])

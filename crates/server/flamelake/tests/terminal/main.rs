@@ -335,7 +335,7 @@ fn what_is_looked_at_is_not_created() {
 #[test]
 fn names_do_not_steer_a_terminal() {
     let Some(script) =
-        flamelake_testkit::tools::find_program("names_do_not_steer_a_terminal", "script", &["--version"])
+        flamelake_testkit::tools::find_program_or_skip_test("names_do_not_steer_a_terminal", "script", &["--version"])
     else {
         return;
     };

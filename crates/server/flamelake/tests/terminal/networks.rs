@@ -61,11 +61,13 @@ fn programs_behind_one_host_give_all_their_profiles() {
             "/a/debug/pprof/heap" => {
                 return (200, b"heap_v2/1\n  t*: 1: 4096 [0: 0]\n@ 0x11c2\n  t*: 1: 4096 [0: 0]\n".to_vec());
             }
-            "/b/debug/pprof/delta_heap" => ProfileBuilder::heap().stack("fill", &[1, 500, 1, 64]),
-            "/b/debug/pprof/goroutineleak" => ProfileBuilder::new(&[("goroutineleak", "count")]).stack("leak", &[7]),
+            "/b/debug/pprof/delta_heap" => ProfileBuilder::heap().add_sample("fill", &[1, 500, 1, 64]),
+            "/b/debug/pprof/goroutineleak" => {
+                ProfileBuilder::new(&[("goroutineleak", "count")]).add_sample("leak", &[7])
+            }
             "/b/debug/fgprof" => ProfileBuilder::new(&[("time", "nanoseconds")])
                 .period("wallclock", "nanoseconds", 1)
-                .stack("wait", &[9]),
+                .add_sample("wait", &[9]),
             _ => return (404, Vec::new()),
         };
         (200, profile.duration_ns(0).encode_uncompressed())

@@ -84,9 +84,11 @@ fn shells_complete_what_the_server_has() {
         ("fish", "flamelake completions fish | source; complete -C 'flamelake flamegraph s'"),
         ("zsh", "autoload -U compinit; compinit -u; source <(flamelake completions zsh); whence -w _flamelake"),
     ] {
-        let Some(program) =
-            flamelake_testkit::tools::find_program("shells_complete_what_the_server_has", shell, &["--version"])
-        else {
+        let Some(program) = flamelake_testkit::tools::find_program_or_skip_test(
+            "shells_complete_what_the_server_has",
+            shell,
+            &["--version"],
+        ) else {
             continue;
         };
         let (_, text, said) = person.pipes(&format!("{} -c {typed:?}", program.display()), &[]);

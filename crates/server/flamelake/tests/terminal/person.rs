@@ -29,7 +29,7 @@ pub(crate) struct Terminal<'a> {
 impl Person {
     /// Returns `None` and reports a skipped test if the program `script`, which provides the pseudo-terminal, is missing.
     pub(crate) fn new(who: &str, folder: &Path, url: &str) -> Option<Self> {
-        let script = tools::find_program(who, "script", &["--version"])?;
+        let script = tools::find_program_or_skip_test(who, "script", &["--version"])?;
         fs::create_dir_all(folder.join("bin")).unwrap();
         symlink(env!("CARGO_BIN_EXE_flamelake"), folder.join("bin/flamelake")).unwrap();
         Some(Self { script, folder: folder.to_owned(), url: url.to_owned() })

@@ -69,14 +69,14 @@ fn other_words_give_the_same_kind() {
     assert!(desk.remarks("callers a add").contains("stacks are estimates"));
     let fgprof =
         ProfileBuilder::new(&[("samples", "count"), ("time", "nanoseconds")]).period("wallclock", "nanoseconds", 10);
-    desk.push("b --now", [fgprof.stack("wait", &[2, 20]).encode_uncompressed()]);
+    desk.push("b --now", [fgprof.add_sample("wait", &[2, 20]).encode_uncompressed()]);
     assert_eq!([desk.top("b -t wall"), desk.top("b")], [["wait 20"]; 2]);
     let open = |age| {
         ProfileBuilder::new(&[("files", "count")])
             .period("files", "count", 1)
             .duration_ns(0)
             .time_ns(ago(age))
-            .stack("open", &[3])
+            .add_sample("open", &[3])
             .encode_uncompressed()
     };
     desk.push("c", [open(30), open(15)]);
@@ -120,7 +120,7 @@ fn no_time_is_invented_or_counted_twice() {
             ProfileBuilder::cpu()
                 .time_ns(ago(600 - 100 * version - 10 * at))
                 .duration_ns(length)
-                .stack("work", &[length])
+                .add_sample("work", &[length])
                 .encode_uncompressed()
         };
         desk.push(&format!("g -l version={version}"), (0..6).map(run));
@@ -141,12 +141,12 @@ fn only_counters_of_one_rate_are_subtracted() {
             .period("space", "bytes", rate)
             .time_ns(ago(age))
             .duration_ns(0)
-            .stack("fill", &[1, bytes, 1, 1])
+            .add_sample("fill", &[1, bytes, 1, 1])
     };
     desk.push(
         "a",
         [(30, 10), (20, 12), (10, 11)]
-            .map(|(age, bytes)| heap(age, 8, bytes).stack("cache", &[0, 0, 1, 9]).encode_uncompressed()),
+            .map(|(age, bytes)| heap(age, 8, bytes).add_sample("cache", &[0, 0, 1, 9]).encode_uncompressed()),
     );
     desk.push(
         "b",

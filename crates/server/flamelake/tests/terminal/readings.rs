@@ -32,7 +32,7 @@ fn push_aged(server: &Server, labels: &[&str], profiles: impl IntoIterator<Item 
 fn cpu(cores: f64, seconds: i64) -> ProfileBuilder {
     ProfileBuilder::cpu()
         .duration_ns(seconds * SECOND)
-        .stack("main;work", &[(cores * (seconds * SECOND) as f64).round() as i64])
+        .add_sample("main;work", &[(cores * (seconds * SECOND) as f64).round() as i64])
 }
 
 fn rows(server: &Server, arguments: &[&str]) -> Vec<Value> {
@@ -100,7 +100,9 @@ fn a_state_covers_all_its_types_and_counts_absence_as_zero() {
     let server = Server::start(&folder.path().join("data"));
     let goroutines = |at: i64| {
         let handler = |profile: ProfileBuilder, name: &str, count: i64| {
-            profile.sample(&format!("{name};runtime.gopark"), &[count], |sample| _ = sample.label("handler", name))
+            profile.add_sample_with_labels(&format!("{name};runtime.gopark"), &[count], |sample| {
+                _ = sample.label("handler", name)
+            })
         };
         let cart = handler(ProfileBuilder::new(&[("goroutine", "count")]).period("goroutine", "count", 1), "cart", 12);
         (at * 15 * SECOND, if at == 4 { handler(cart, "export", 40) } else { cart })

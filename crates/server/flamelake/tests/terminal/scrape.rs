@@ -45,7 +45,7 @@ fn program() -> (String, Receiver<usize>) {
                         200,
                         ProfileBuilder::heap()
                             .duration_ns(0)
-                            .stack("main;fill", &[1, bytes, 1, 64])
+                            .add_sample("main;fill", &[1, bytes, 1, 64])
                             .encode_uncompressed(),
                     )
                 }
@@ -53,7 +53,7 @@ fn program() -> (String, Receiver<usize>) {
                     200,
                     ProfileBuilder::new(&[("goroutine", "count")])
                         .duration_ns(0)
-                        .stack("main", &[9])
+                        .add_sample("main", &[9])
                         .encode_uncompressed(),
                 ),
                 _ => (404, Vec::new()),

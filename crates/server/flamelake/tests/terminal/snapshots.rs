@@ -1,6 +1,6 @@
 //! Compares the exact output of the commands at 80 and 200 columns, in a pipe, without colours, and in the C locale.
 
-use flamelake_testkit::{assert_golden, package_dir};
+use flamelake_testkit::{assert_matches_golden_file, cargo_package_dir};
 
 use super::Server;
 use super::person::{Person, Terminal, profiles};
@@ -37,7 +37,7 @@ fn output_fits_where_it_goes() {
     let check = |name: &str, print: &dyn Fn(&str) -> String| {
         let text: String =
             COMMANDS.iter().map(|command| format!("$ {command}\n{}\n", print(&format!("{command} {HOUR}")))).collect();
-        assert_golden(&package_dir(), &format!("tests/golden/{name}.txt"), &text);
+        assert_matches_golden_file(&cargo_package_dir(), &format!("tests/golden/{name}.txt"), &text);
         text
     };
     let no_colour = [("NO_COLOR", "1")];

@@ -2,7 +2,7 @@
 
 use flamelake_api::google::v1::Profile;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_testkit::{ProfileBuilder, package_dir, tools};
+use flamelake_testkit::{ProfileBuilder, cargo_package_dir, tools};
 use prost::Message as _;
 
 use super::Server;
@@ -104,9 +104,9 @@ fn ten_tasks_take_a_line_each() {
     ];
     let server = Server::start_with(&folder.path().join("data"), &flags);
     let Some(person) = Person::new(who, folder.path(), &server.url) else { return };
-    let has_go = tools::find_program(who, "go", &["version"]).is_some();
+    let has_go = tools::find_program_or_skip_test(who, "go", &["version"]).is_some();
     profiles(&folder.path().join("profiles"), SystemClock::shared().unix_nanos());
-    let page = std::fs::read_to_string(package_dir().join("../../../docs/terminal.md")).unwrap();
+    let page = std::fs::read_to_string(cargo_package_dir().join("../../../docs/terminal.md")).unwrap();
     let terminal = Terminal { columns: 120, lines: 40, variables: &[("NO_COLOR", "1")] };
     for Task { typed, keys_max, answers, code, seen } in TASKS {
         assert!(page.contains(typed), "docs/terminal.md does not tell: {typed}");

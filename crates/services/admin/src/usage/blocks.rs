@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
-use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
+use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{
@@ -175,15 +175,15 @@ pub(super) async fn read_ids(
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
     let parts = reader.meta().partitions.iter().filter(|part| part.min_time_ns <= to.0 && from.0 <= part.max_time_ns);
     let parts = Vec::from_iter(parts.map(|partition| partition.part));
-    let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
-    for run in reader.split_for_read_ahead(&parts, needs)? {
+    let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
+    for run in reader.group_partitions_for_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {
             let partition = &reader.meta().partitions[usize::from(part)];
             let own = ids.entry(partition.service_name.clone()).or_default();
             let series = Vec::from_iter(0..partition.series as u32);
             reader
-                .profiles(part, &series, from, to, &mut |_, rows: &[ProfileRow]| {
+                .read_profile_rows(part, &series, from, to, &mut |_, rows: &[ProfileRow]| {
                     own.extend(rows.iter().map(|row| row.id))
                 })
                 .await?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_block::meta::{BlockMeta, META_FILE, Ulid};
+use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta, Ulid};
 use flamelake_block::writer::block_folder;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::StorageError;
@@ -50,7 +50,7 @@ impl BlockCounter<'_> {
     async fn read_descriptions(&self, tenant: &TenantId, blocks: &[Ulid]) -> Result<Vec<BlockMeta>, StatusError> {
         let mut descriptions = Vec::new();
         for &block in blocks {
-            match self.bucket.get(&format!("{}{META_FILE}", block_folder(tenant, block))).await {
+            match self.bucket.get(&format!("{}{BLOCK_META_FILE_NAME}", block_folder(tenant, block))).await {
                 Err(StorageError::NotFound { .. }) => {}
                 read => descriptions.extend(BlockMeta::from_json(&read.map_err(to_status)?).ok()),
             }

@@ -35,7 +35,7 @@ fn day_of(key: &str) -> Option<i64> {
 impl AdminService {
     pub(crate) fn read_own_meters(&self, tenant: Option<&str>) -> Meters {
         let mut days = Meters::new();
-        self.deps.meters.iter().for_each(|meter| meter.add_usage_to(&mut days, tenant));
+        self.deps.meters.iter().for_each(|meter| meter.add_counters_to_days(&mut days, tenant));
         days
     }
 
@@ -71,7 +71,7 @@ impl AdminService {
             self.query_members::<(String, Meters)>(MemberRequest::Meters(tenant.map(str::to_owned))).await
         {
             for (day, own) in own.iter().filter(|(day, _)| days.contains(day) && answered.insert(key(**day, &run_id))) {
-                all.entry(*day).or_default().add(own, None);
+                all.entry(*day).or_default().add_counters_from(own, None);
             }
         }
         let mut stored = BTreeMap::<i64, Vec<_>>::new();
@@ -81,7 +81,7 @@ impl AdminService {
             }
         }
         for (day, objects) in stored {
-            all.entry(day).or_default().add(&*self.add_up_saved(day, objects).await?, tenant);
+            all.entry(day).or_default().add_counters_from(&*self.add_up_saved(day, objects).await?, tenant);
         }
         Ok(all)
     }
@@ -98,7 +98,7 @@ impl AdminService {
                     .zip(some)
                 {
                     match from_json(bytes) {
-                        Ok(own) => sum.add(&own, None),
+                        Ok(own) => sum.add_counters_from(&own, None),
                         Err(_) => warn!(
                             key,
                             "a file of saved usage counters is damaged, so the usage report does not include its counts"

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
-use flamelake_wire::admin::{UsageRow, Work};
+use flamelake_wire::admin::{ServiceUsageCounters, UsageRow};
 use futures::future::try_join_all;
 use tracing::warn;
 
@@ -112,7 +112,7 @@ fn to_rows(
         if let Some(metered) =
             meters.get(&day).and_then(|all| all.0.get(&key)).filter(|_| day >= statement.metered_before)
         {
-            usage.services.values_mut().for_each(|own| own.metered = Work::default());
+            usage.services.values_mut().for_each(|own| own.metered = ServiceUsageCounters::default());
             metered.iter().for_each(|(service, work)| usage.service(service).metered.add(work));
         }
         for (service, own) in usage.services {
@@ -123,7 +123,7 @@ fn to_rows(
             let counted_profiles = (own.stored_profiles + own.removed_profiles).saturating_sub(own.restored_profiles);
             let profiles = counted_profiles + own.metered.profiles.saturating_sub(known);
             row.is_estimate |= own.metered.profiles != known || counted.is_estimate || counted.may_lack_profiles;
-            row.work.add(&Work { profiles, last_refusal: None, ..own.metered });
+            row.work.add(&ServiceUsageCounters { profiles, last_refusal: None, ..own.metered });
             row.stored_byte_days += own.stored_bytes;
             row.stored_bytes +=
                 if grouping.by_day || last_counted.as_ref() == Some(&date) { own.stored_bytes } else { 0 };

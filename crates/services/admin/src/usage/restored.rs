@@ -46,7 +46,8 @@ impl RestoredProfilesRecorder {
             return Ok(());
         }
         for day in days_of(block) {
-            let times = [TimestampMs(day * DAY_MS).to_ns(), TimestampMs((day + 1) * DAY_MS - 1).last_ns()];
+            let times =
+                [TimestampMs(day * DAY_MS).to_ns(), TimestampMs((day + 1) * DAY_MS - 1).last_ns_of_millisecond()];
             let failed = |error| {
                 StatusError::unavailable(format!(
                     "cannot count the profiles of a restored block: {}",

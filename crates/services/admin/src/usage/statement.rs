@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use chrono::{DateTime, Datelike as _, NaiveDate};
-use flamelake_api::roles::meter::{OTHER_SERVICES, SERVICES_MAX, UsageMeter};
+use flamelake_api::roles::meter::{OTHER_SERVICES_USAGE_NAME, USAGE_SERVICES_PER_TENANT_MAX, UsageMeter};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{DAY_MS, TenantLife};
-use flamelake_object_storage::NumberedDocument;
-use flamelake_wire::admin::Work;
+use flamelake_object_storage::VersionedTenantDocument;
+use flamelake_wire::admin::ServiceUsageCounters;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::TenantDirectory;
@@ -105,8 +105,8 @@ impl DayUsage {
 
     pub(super) fn service(&mut self, name: &str) -> &mut ServiceUsage {
         let name = Some(UsageMeter::truncate_service_name(name))
-            .filter(|name| self.services.len() < SERVICES_MAX || self.services.contains_key(*name));
-        self.services.entry(name.unwrap_or(OTHER_SERVICES).to_owned()).or_default()
+            .filter(|name| self.services.len() < USAGE_SERVICES_PER_TENANT_MAX || self.services.contains_key(*name));
+        self.services.entry(name.unwrap_or(OTHER_SERVICES_USAGE_NAME).to_owned()).or_default()
     }
 }
 
@@ -124,7 +124,7 @@ pub(super) struct ServiceUsage {
     pub(super) restoring_profiles: u64,
     pub(super) stored_bytes: u64,
     /// The values that the processes' usage counters had when the usage was last counted.
-    pub(super) metered: Work,
+    pub(super) metered: ServiceUsageCounters,
 }
 
 impl ServiceUsage {
@@ -143,8 +143,8 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl TenantDirectory {
-    pub(super) fn statements(&self, month: Month, life: &TenantLife) -> NumberedDocument<Statement> {
-        NumberedDocument::new(self.bucket.clone(), self.clock.clone(), "", "figures of usage")
-            .in_folder(format!("{FOLDER}{month}/{life}/"))
+    pub(super) fn statements(&self, month: Month, life: &TenantLife) -> VersionedTenantDocument<Statement> {
+        VersionedTenantDocument::new(self.bucket.clone(), self.clock.clone(), "", "figures of usage")
+            .with_storage_folder(format!("{FOLDER}{month}/{life}/"))
     }
 }

@@ -27,9 +27,9 @@ fn compiled() -> Option<Vec<Vec<u8>>> {
 #[test]
 fn fuzz_binaries() {
     let Some(corpus) = compiled() else {
-        flamelake_testkit::skip(
+        flamelake_testkit::report_skipped_test(
             "fuzz_binaries",
-            flamelake_testkit::SkipKind::Machine,
+            flamelake_testkit::MissingTestPrerequisite::Machine,
             "gcc is missing or cannot link a static program",
         );
         return;

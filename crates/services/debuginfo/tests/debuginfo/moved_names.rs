@@ -63,7 +63,7 @@ fn frames(file: &[u8]) -> Vec<(u16, String)> {
 #[test]
 fn an_inlined_function_without_a_name_does_not_get_that_of_its_caller() {
     let who = "an_inlined_function_without_a_name_does_not_get_that_of_its_caller";
-    if tools::find_program(who, "gcc", &["--version"]).is_none() {
+    if tools::find_program_or_skip_test(who, "gcc", &["--version"]).is_none() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -1,7 +1,7 @@
 //! Checks the last hour of a service's profiles for known patterns of wasteful code.
 
-use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
-use flamelake_analysis::waste::{WASTED_CORES_MIN, Waste, find_cpu_waste};
+use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
+use flamelake_analysis::waste::{CpuWaste, REPORTABLE_WASTED_CORES_MIN, find_cpu_waste};
 use flamelake_analysis::watch::{MeasuredResource, ProfileSelection};
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -13,11 +13,11 @@ impl Inspection<'_> {
     pub(crate) async fn give_advice(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(MeasuredResource::Cpu, HOUR_MS).await? else { return Ok(()) };
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
-        let hour = profiled.fleet.select_profiles_in(span.keep_last_ms(HOUR_MS));
-        let (cores, _) =
-            MeasuredResource::Cpu.to_display_rate(profiled.fleet.usage(hour.span).total_of_all_processes());
+        let hour = profiled.fleet.select_profiles_in(span.truncate_to_last_ms(HOUR_MS));
+        let (cores, _) = MeasuredResource::Cpu
+            .to_display_rate(profiled.fleet.average_resource_usage_in(hour.span).total_of_all_processes());
         let mut wastes = Vec::new();
-        if cores >= WASTED_CORES_MIN {
+        if cores >= REPORTABLE_WASTED_CORES_MIN {
             let cpu = self.reader.read_tree(&profiled.profile_type, &hour).await?;
             let allocations = match self
                 .reader
@@ -34,7 +34,7 @@ impl Inspection<'_> {
         Ok(())
     }
 
-    fn describe_waste(&self, profiled: &ProfiledFleet, hour: &ProfileSelection, waste: Waste) -> Finding {
+    fn describe_waste(&self, profiled: &ProfiledFleet, hour: &ProfileSelection, waste: CpuWaste) -> Finding {
         Finding {
             version: profiled.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
             summary: waste.summary(),
@@ -47,7 +47,7 @@ impl Inspection<'_> {
             cores: waste.cores,
             since_ms: hour.span.from_ms,
             seen_ms: hour.span.until_ms,
-            evidence: Evidence { candidate: to_scope(self.service, hour), ..Evidence::default() },
+            evidence: FindingEvidence { candidate: to_scope(self.service, hour), ..FindingEvidence::default() },
             waste: Some(waste.clone()),
             ..self.new_finding(FindingKind::Advice, &waste.rule, profiled)
         }

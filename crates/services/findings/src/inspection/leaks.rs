@@ -1,9 +1,9 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
-use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
+use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
 use flamelake_analysis::watch::{
-    DetectableLeaks, LEAK_WINDOW_MS, Leak, LeakCheckPlan, LeakSite, LeakVerdict, MeasuredResource, ProfileSelection,
-    find_leak_sites,
+    DetectableLeaks, LEAK_WINDOW_MS, LeakCheckPlan, LeakSite, LeakVerdict, MeasuredResource, MemoryOrGoroutineLeak,
+    ProfileSelection, find_leak_sites,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -123,7 +123,13 @@ impl Inspection<'_> {
         Finding { function: function.to_owned(), ..self.new_finding(FindingKind::Leak, &subject, profiled) }
     }
 
-    fn describe_leak(&self, profiled: &ProfiledFleet, plan: &LeakCheckPlan, function: &str, leak: Leak) -> Finding {
+    fn describe_leak(
+        &self,
+        profiled: &ProfiledFleet,
+        plan: &LeakCheckPlan,
+        function: &str,
+        leak: MemoryOrGoroutineLeak,
+    ) -> Finding {
         let is_memory = profiled.subject != MeasuredResource::Goroutines;
         Finding {
             summary: leak.describe(profiled.subject, function),
@@ -133,7 +139,7 @@ impl Inspection<'_> {
             memory_bytes: if is_memory { leak.held } else { 0.0 },
             since_ms: leak.since_ms,
             seen_ms: plan.window.until_ms,
-            evidence: Evidence {
+            evidence: FindingEvidence {
                 baseline: Some(to_scope("early", &leak.ends[0])),
                 candidate: to_scope("late", &leak.ends[1]),
                 timeline: Some(to_scope(self.service, &profiled.fleet.select_profiles_in(plan.window))),
@@ -153,7 +159,7 @@ impl Inspection<'_> {
         changes: &mut Vec<DocumentChange>,
     ) -> Result<(), StatusError> {
         let Some(window) = profiled.fleet.span() else { return Ok(()) };
-        let hour = profiled.fleet.select_profiles_in(window.keep_last_ms(HOUR_MS));
+        let hour = profiled.fleet.select_profiles_in(window.truncate_to_last_ms(HOUR_MS));
         let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_pushes(hour.span)).await?;
         sites.truncate(LEAKS_MAX);
         let gone = self
@@ -161,7 +167,7 @@ impl Inspection<'_> {
             .into_iter()
             .filter(|old| sites.iter().all(|it| it.function != old.function));
         changes.extend(gone.map(|old| DocumentChange::Gone(old.id.clone(), window.until_ms)));
-        let processes = profiled.fleet.usage(hour.span).processes;
+        let processes = profiled.fleet.average_resource_usage_in(hour.span).processes;
         let versions = profiled.fleet.versions();
         for site in sites {
             let count = (site.own * processes).round().max(1.0);
@@ -174,14 +180,14 @@ impl Inspection<'_> {
                 unit: "goroutines".to_owned(),
                 since_ms: hour.span.from_ms,
                 seen_ms: window.until_ms,
-                evidence: Evidence {
+                evidence: FindingEvidence {
                     candidate: to_scope("late", &hour),
                     timeline: Some(to_scope(
                         self.service,
-                        &profiled.fleet.select_profiles_in(window.keep_last_ms(LEAK_WINDOW_MS)),
+                        &profiled.fleet.select_profiles_in(window.truncate_to_last_ms(LEAK_WINDOW_MS)),
                     )),
                     process_labels: profiled.fleet.distinguishing_label_names(),
-                    ..Evidence::default()
+                    ..FindingEvidence::default()
                 },
                 ..self.new_leak(profiled, &site.function)
             }));

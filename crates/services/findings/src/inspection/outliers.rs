@@ -1,7 +1,7 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
-use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState};
-use flamelake_analysis::watch::{MeasuredResource, Outlier, USAGE_INTERVAL_MS, find_outliers};
+use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState};
+use flamelake_analysis::watch::{CpuOutlierProcess, MeasuredResource, USAGE_INTERVAL_MS, find_cpu_outlier_processes};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, route_by, to_scope};
@@ -17,17 +17,29 @@ impl Inspection<'_> {
         let Some(profiled) = self.read_subject(MeasuredResource::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
         let fleet = profiled.fleet.clone();
         let until_ms = profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms);
-        let outliers =
-            self.reader.with_stacks(&profiled.profile_type, move |stacks| find_outliers(&fleet, stacks)).await?;
+        let outliers = self
+            .reader
+            .with_stacks(&profiled.profile_type, move |stacks| find_cpu_outlier_processes(&fleet, stacks))
+            .await?;
         let findings =
             outliers.into_iter().map(|outlier| self.describe_outlier(&profiled, outlier, until_ms)).collect();
         self.replace(FindingKind::Outlier, findings, until_ms, changes);
         Ok(())
     }
 
-    fn describe_outlier(&self, profiled: &ProfiledFleet, outlier: Outlier, until_ms: i64) -> Finding {
-        let Outlier { process, labels, function, version, process_labels, span, timeline, sides, rates, basis } =
-            outlier;
+    fn describe_outlier(&self, profiled: &ProfiledFleet, outlier: CpuOutlierProcess, until_ms: i64) -> Finding {
+        let CpuOutlierProcess {
+            process,
+            labels,
+            function,
+            version,
+            process_labels,
+            span,
+            timeline,
+            sides,
+            rates,
+            basis,
+        } = outlier;
         let (cores, unit) = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
         let is_over = span.until_ms + 2 * USAGE_INTERVAL_MS < until_ms;
         let finding = self.new_finding(FindingKind::Outlier, &process, profiled);
@@ -44,7 +56,7 @@ impl Inspection<'_> {
             since_ms: span.from_ms,
             seen_ms: span.until_ms,
             resolved_ms: is_over.then_some(span.until_ms),
-            evidence: Evidence {
+            evidence: FindingEvidence {
                 baseline: Some(to_scope("peers", &sides[0])),
                 candidate: to_scope(&process, &sides[1]),
                 timeline: Some(to_scope(self.service, &timeline)),

@@ -1,6 +1,6 @@
 //! Runs the search for regressions, and turns its results into findings.
 
-use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState, Scope};
+use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange};
 use flamelake_analysis::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_HISTORY_MS, Regression, RegressionCause,
     RegressionSearch, RolloutOutcome, TimeSpan,
@@ -92,7 +92,7 @@ impl Inspection<'_> {
             };
             let fleet = profiled.fleet.clone();
             let search = self.reader.with_stacks(&profiled.profile_type, move |stacks| {
-                search.run(&fleet, stacks);
+                search.search_all_environments(&fleet, stacks);
                 search
             });
             let RegressionSearch { mut regressions, rollouts, .. } = search.await?;
@@ -145,8 +145,9 @@ impl Inspection<'_> {
             return stored;
         }
         if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
-            let total = fleet.mean_usage_per_second(TimeSpan::new(regression.since_ms, seen_ms).keep_last_ms(DAY_MS));
-            let (growth, summary) = regression.describe(*subject, total);
+            let total =
+                fleet.mean_usage_per_second(TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS));
+            let (growth, summary) = regression.compute_growth_and_description(*subject, total);
             let (amount, unit) = subject.to_display_rate(growth.additional_cost());
             finding.summary = summary;
             finding.amount = amount;
@@ -157,8 +158,8 @@ impl Inspection<'_> {
         if let Some(course) = regression.courses.iter().find(|course| course.is_open) {
             finding.labels = route_by(&course.labels);
         }
-        finding.resolved_ms = (!regression.is_open()).then_some(finding.seen_ms);
-        finding.state = if regression.is_open() { FindingState::Open } else { FindingState::Resolved };
+        finding.resolved_ms = (!regression.is_still_present()).then_some(finding.seen_ms);
+        finding.state = if regression.is_still_present() { FindingState::Open } else { FindingState::Resolved };
         stored
     }
 
@@ -173,7 +174,7 @@ impl Inspection<'_> {
         };
         let baseline = Some(to_scope(names[0], &sides[0]));
         let candidate = to_scope(names[1], &sides[1]);
-        let evidence = Evidence { baseline, candidate, basis, ..Evidence::default() };
+        let evidence = FindingEvidence { baseline, candidate, basis, ..FindingEvidence::default() };
         let new = self.new_finding(FindingKind::Regression, &subject, profiled);
         let finding = Finding { version, title, function, other_functions: others, since_ms, evidence, ..new };
         StoredFinding { finding, onset, ..StoredFinding::default() }
@@ -182,7 +183,7 @@ impl Inspection<'_> {
 
 /// Converts a stored finding back to a regression, with the fields that the search needs to track it.
 fn to_regression(StoredFinding { finding, onset, .. }: &StoredFinding) -> Regression {
-    let Scope { name, from_ms, until_ms, .. } = finding.evidence.baseline.clone().unwrap_or_default();
+    let SelectorWithTimeRange { name, from_ms, until_ms, .. } = finding.evidence.baseline.clone().unwrap_or_default();
     Regression {
         function: finding.function.clone(),
         versions: [name, finding.version.clone()],

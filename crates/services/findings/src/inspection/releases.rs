@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::finding::{EnvironmentVerdict, Evidence, Release, Verdict};
-use flamelake_analysis::watch::{MeasuredResource, NoVerdictReason, RELEASE_PASS_AGE_MIN_MS, Rollout, RolloutOutcome};
+use flamelake_analysis::finding::{EnvironmentVerdict, FindingEvidence, Release, ReleaseVerdict};
+use flamelake_analysis::watch::{
+    MeasuredResource, NoVerdictReason, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, Rollout, RolloutOutcome,
+};
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::{Inspection, InspectionTrigger, to_scope};
@@ -15,7 +17,8 @@ use crate::document::{DocumentChange, StoredRelease};
 const ATTEMPTS_MAX: u32 = 4;
 const RETRY_MS: i64 = 15 * MINUTE_MS;
 /// The verdicts in order of precedence. A release gets the first one in this list that any of its environments has.
-const PRECEDENCE: [Verdict; 4] = [Verdict::Fail, Verdict::Pending, Verdict::Pass, Verdict::NotJudged];
+const PRECEDENCE: [ReleaseVerdict; 4] =
+    [ReleaseVerdict::Fail, ReleaseVerdict::Pending, ReleaseVerdict::Pass, ReleaseVerdict::NotJudged];
 
 /// The results of the regression checks that are due, keyed by version and environment. Each key has one result per measurement, such as
 /// CPU time or allocations.
@@ -45,8 +48,8 @@ impl Inspection<'_> {
             };
             // If a client has requested this check, judge a release again only if the release began within the requested time range. For an
             // earlier release, the profiles to compare it with are not read.
-            let is_again = |verdict: Verdict, since_ms: i64| {
-                is_due(stored) && !verdict.is_final() || is_refresh && since_ms >= self.span.from_ms
+            let is_again = |verdict: ReleaseVerdict, since_ms: i64| {
+                is_due(stored) && !verdict.has_passed_or_failed() || is_refresh && since_ms >= self.span.from_ms
             };
             match release.environments.iter().find(|it| it.name == *name) {
                 Some(here) => is_again(here.verdict, here.since_ms),
@@ -56,9 +59,9 @@ impl Inspection<'_> {
         };
         let mut due: Vec<(String, String)> = self.inventory.rollouts.iter().filter(is_open).cloned().collect();
         for StoredRelease { release, .. } in self.list_known().filter(|stored| is_due(stored)) {
-            let waiting = release.environments.iter().filter(|it| it.verdict == Verdict::Pending);
+            let waiting = release.environments.iter().filter(|it| it.verdict == ReleaseVerdict::Pending);
             due.extend(waiting.map(|it| (release.version.clone(), it.name.clone())));
-            if release.verdict == Verdict::Pending && due.iter().all(|it| it.0 != release.version) {
+            if release.verdict == ReleaseVerdict::Pending && due.iter().all(|it| it.0 != release.version) {
                 due.push((release.version.clone(), String::new()));
             }
         }
@@ -69,7 +72,10 @@ impl Inspection<'_> {
     /// than the start of the checked time range.
     pub(super) fn find_oldest_pending_ms(&self) -> i64 {
         let environments = self.list_known().flat_map(|stored| &stored.release.environments);
-        environments.filter(|it| it.verdict == Verdict::Pending).map(|it| it.since_ms).fold(self.span.from_ms, i64::min)
+        environments
+            .filter(|it| it.verdict == ReleaseVerdict::Pending)
+            .map(|it| it.since_ms)
+            .fold(self.span.from_ms, i64::min)
     }
 
     /// Turns the results for each checked version and environment into changes to the stored releases. If the queries ended with a
@@ -91,27 +97,30 @@ impl Inspection<'_> {
                 judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(NoVerdictReason::TooShort));
             // Schedule the next check after half of the release's current age, so that checks become less frequent. For example, a release
             // that is 20 minutes old is checked again in 10 minutes. The age at which a release can pass caps this time.
-            let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_PASS_AGE_MIN_MS);
-            if let Some(error) = failure.filter(|_| new.verdict != Verdict::Fail) {
+            let mut next_ms =
+                (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS);
+            if let Some(error) = failure.filter(|_| new.verdict != ReleaseVerdict::Fail) {
                 // Show clients only the error code. The full message may name blocks and servers of the cluster, so it is only logged.
                 new.reason =
                     format!("Its profiles could not be read ({}). The server logs have the cause.", error.code.name());
-                new.verdict = if stored.failures < ATTEMPTS_MAX { Verdict::Pending } else { Verdict::NotJudged };
+                new.verdict =
+                    if stored.failures < ATTEMPTS_MAX { ReleaseVerdict::Pending } else { ReleaseVerdict::NotJudged };
             }
             if failure.is_some() || is_aborted {
                 next_ms = now_ms + RETRY_MS;
             }
-            if new.verdict == Verdict::Pending || is_aborted {
+            if new.verdict == ReleaseVerdict::Pending || is_aborted {
                 stored.next_ms = Some(next_ms.min(stored.next_ms.unwrap_or(i64::MAX)));
             }
-            if release.environments.iter().all(|it| it.verdict != Verdict::Fail) {
+            if release.environments.iter().all(|it| it.verdict != ReleaseVerdict::Fail) {
                 set_evidence(release, judged);
             }
             // Keep an earlier final verdict if the new one is undecided, because the profiles behind it may have
             // expired.
-            release
-                .environments
-                .push(old.filter(|old| old.verdict.is_final() && !new.verdict.is_final()).unwrap_or(new));
+            release.environments.push(
+                old.filter(|old| old.verdict.has_passed_or_failed() && !new.verdict.has_passed_or_failed())
+                    .unwrap_or(new),
+            );
             sum_up(release);
         }
         releases.into_values().map(|stored| DocumentChange::Judged(Box::new(stored))).collect()
@@ -140,7 +149,7 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
             _ => "allocations",
         };
         match rollout.outcome {
-            RolloutOutcome::Fail(_) => return verdict(Verdict::Fail, format!("{summary}.")),
+            RolloutOutcome::Fail(_) => return verdict(ReleaseVerdict::Fail, format!("{summary}.")),
             RolloutOutcome::Pass(detectable) => passed.push((name, detectable)),
             RolloutOutcome::Open(obstacle) => open = open.or(Some((name, obstacle))),
         }
@@ -156,13 +165,15 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
                  {first} would have been seen.{caveat}",
                 (detectable * 100.0).ceil()
             );
-            EnvironmentVerdict { detectable: Some(*detectable), ..verdict(Verdict::Pass, reason) }
+            EnvironmentVerdict { detectable: Some(*detectable), ..verdict(ReleaseVerdict::Pass, reason) }
         }
-        (None, Some((_, obstacle @ NoVerdictReason::TooYoung))) => verdict(Verdict::Pending, obstacle.to_string()),
-        (None, Some((_, obstacle))) => verdict(Verdict::NotJudged, obstacle.to_string()),
+        (None, Some((_, obstacle @ NoVerdictReason::TooYoung))) => {
+            verdict(ReleaseVerdict::Pending, obstacle.to_string())
+        }
+        (None, Some((_, obstacle))) => verdict(ReleaseVerdict::NotJudged, obstacle.to_string()),
         (None, None) => {
             let reason = "This release has no CPU, wall time or allocation profiles, or its service has too many versions or environments to check.";
-            verdict(Verdict::NotJudged, reason.to_owned())
+            verdict(ReleaseVerdict::NotJudged, reason.to_owned())
         }
     }
 }
@@ -176,7 +187,7 @@ fn set_evidence(release: &mut Release, judged: &[RolloutResult]) {
     let baseline = Some(to_scope(previous, &sides[0]));
     let candidate = to_scope(&release.version, &sides[1]);
     release.previous_version = previous.clone();
-    release.evidence = Some(Evidence { baseline, candidate, ..Evidence::default() });
+    release.evidence = Some(FindingEvidence { baseline, candidate, ..FindingEvidence::default() });
     release.profile_types = compared.iter().map(|(it, _)| it.profile_type.clone()).collect();
 }
 
@@ -186,8 +197,11 @@ fn sum_up(release: &mut Release) {
     release.environments.sort_by_key(|it| it.since_ms);
     let find = |verdict| release.environments.iter().rfind(|it| it.verdict == verdict);
     let Some(EnvironmentVerdict { name, verdict, reason, .. }) = PRECEDENCE.into_iter().find_map(find) else { return };
-    release.reason =
-        if name.is_empty() || *verdict == Verdict::Fail { reason.clone() } else { format!("In {name}: {reason}") };
+    release.reason = if name.is_empty() || *verdict == ReleaseVerdict::Fail {
+        reason.clone()
+    } else {
+        format!("In {name}: {reason}")
+    };
     release.verdict = *verdict;
     release.since_ms = release.environments[0].since_ms;
 }

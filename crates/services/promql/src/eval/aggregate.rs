@@ -9,7 +9,7 @@ use crate::ast::{Aggregate, Aggregator, Expr, Grouping};
 use crate::document;
 use crate::eval::Evaluator;
 use crate::over_time::{max_ignoring_nan, mean, min_ignoring_nan, quantile, sum, variance};
-use crate::values::{EvaluationTimes, Series, Vector, VectorBuilder, execution_error};
+use crate::values::{EvaluationTimes, Series, Vector, VectorBuilder, promql_execution_error};
 
 /// The name and labels that the series of a group share.
 type Key = (Option<Arc<str>>, Labels);
@@ -27,7 +27,10 @@ pub(crate) fn aggregate(
         Aggregator::TopK | Aggregator::BottomK => {
             let counts = evaluator.scalar(require_parameter(parameter)?, steps)?;
             if counts.iter().any(|count| count.is_nan()) {
-                return Err(execution_error(format!("Parameter value is NaN: {} takes a number", aggregate.op.name())));
+                return Err(promql_execution_error(format!(
+                    "Parameter value is NaN: {} takes a number",
+                    aggregate.op.name()
+                )));
             }
             select_k(evaluator, &input.series, &groups, &counts, aggregate.op, steps)
         }
@@ -155,7 +158,7 @@ fn count_values(
     steps: EvaluationTimes,
 ) -> Result<Vector, StatusError> {
     if label.is_empty() || label == label_name::NAME {
-        return Err(execution_error(format!("invalid label name {label:?} of count_values")));
+        return Err(promql_execution_error(format!("invalid label name {label:?} of count_values")));
     }
     let mut result = VectorBuilder::new(steps.count, evaluator.budget);
     for ((name, labels), members) in groups {

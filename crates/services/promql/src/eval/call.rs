@@ -8,7 +8,7 @@ use crate::ast::{Call, Expr};
 use crate::calendar;
 use crate::eval::{Evaluator, SamplePart};
 use crate::functions::Body;
-use crate::values::{EvaluationTimes, Series, Value, Vector, execution_error};
+use crate::values::{EvaluationTimes, Series, Value, Vector, promql_execution_error};
 
 /// Maximum length of the replacement in `label_replace`. It limits how much one call can enlarge a label value. `SOURCES_MAX` does the same
 /// for `label_join`, by limiting its number of source labels.
@@ -173,10 +173,10 @@ fn label_replace(
     [target, replacement, source, regex]: [&str; 4],
 ) -> Result<Vector, StatusError> {
     if target.is_empty() {
-        return Err(execution_error("invalid destination label name in label_replace(): it is empty"));
+        return Err(promql_execution_error("invalid destination label name in label_replace(): it is empty"));
     }
     if replacement.len() > REPLACEMENT_BYTES_MAX {
-        return Err(execution_error(format!(
+        return Err(promql_execution_error(format!(
             "the replacement of label_replace() is longer than {REPLACEMENT_BYTES_MAX} bytes"
         )));
     }
@@ -188,10 +188,11 @@ fn label_replace(
         replacement: replacement.to_owned(),
         ..RelabelConfig::default()
     };
-    let rules = RelabelRules::new([rule])
-        .map_err(|error| execution_error(format!("invalid regular expression in label_replace(): {}", error.reason)))?;
+    let rules = RelabelRules::new([rule]).map_err(|error| {
+        promql_execution_error(format!("invalid regular expression in label_replace(): {}", error.reason))
+    })?;
     relabel(evaluator, vector, |labels| {
-        rules.apply(labels);
+        rules.relabel_and_report_if_kept(labels);
     })
 }
 
@@ -203,10 +204,10 @@ fn label_join(
     sources: &[&str],
 ) -> Result<Vector, StatusError> {
     if target.is_empty() || sources.iter().any(|source| source.is_empty()) {
-        return Err(execution_error("invalid label name in label_join(): it is empty"));
+        return Err(promql_execution_error("invalid label name in label_join(): it is empty"));
     }
     if sources.len() > SOURCES_MAX {
-        return Err(execution_error(format!("label_join() takes at most {SOURCES_MAX} labels")));
+        return Err(promql_execution_error(format!("label_join() takes at most {SOURCES_MAX} labels")));
     }
     relabel(evaluator, vector, |labels| {
         let value = |name: &&str| labels.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value).to_owned();

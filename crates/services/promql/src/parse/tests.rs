@@ -4,13 +4,13 @@ use super::*;
 
 /// Checks the canonical form of a query, and that it parses back unchanged.
 fn check(text: &str, expected: &str) {
-    let formatted = parse(text).unwrap_or_else(|error| panic!("{text}: {error}")).root.to_string();
+    let formatted = parse_promql_query(text).unwrap_or_else(|error| panic!("{text}: {error}")).root.to_string();
     assert_eq!(formatted, expected, "{text}");
-    assert_eq!(parse(&formatted).unwrap().root.to_string(), expected, "{text} does not parse back");
+    assert_eq!(parse_promql_query(&formatted).unwrap().root.to_string(), expected, "{text} does not parse back");
 }
 
 fn refused(text: &str, part: &str) {
-    let error = parse(text).map(|query| query.root.to_string()).unwrap_err();
+    let error = parse_promql_query(text).map(|query| query.root.to_string()).unwrap_err();
     assert!(error.message.contains(part), "{text}: {}", error.message);
 }
 
@@ -68,7 +68,7 @@ fn operators_bind_as_in_prometheus() {
                 other => other.to_string(),
             }
         }
-        show(&parse(text).unwrap().root)
+        show(&parse_promql_query(text).unwrap().root)
     };
     for (text, expected) in [
         ("a + b * c", "(a + (b * c))"),
@@ -130,7 +130,7 @@ fn what_is_no_query_is_refused_with_its_place() {
         ("\n\nx{a=}", "3:5: parse error"),
     ] {
         if part.is_empty() {
-            assert!(parse(text).is_ok(), "{text}");
+            assert!(parse_promql_query(text).is_ok(), "{text}");
         } else {
             refused(text, part);
         }
@@ -158,9 +158,9 @@ fn fuzz_any_text_parses_or_is_refused() {
     ]
     .map(|text| text.as_bytes().to_vec());
     flamelake_testkit::fuzz::fuzz_with_mutations("promql", &corpus, |bytes| {
-        if let Ok(query) = parse(&String::from_utf8_lossy(bytes)) {
+        if let Ok(query) = parse_promql_query(&String::from_utf8_lossy(bytes)) {
             let text = query.root.to_string();
-            let again = parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
+            let again = parse_promql_query(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
             assert_eq!(again.root.to_string(), text);
         }
     });

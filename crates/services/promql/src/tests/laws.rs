@@ -5,9 +5,9 @@ use proptest::prelude::*;
 
 use super::memory::MemorySource;
 use super::script::{run, same};
-use crate::parse::parse;
+use crate::parse::parse_promql_query;
 use crate::plan::DEFAULT_LOOKBACK_MS;
-use crate::query::QueryRequest;
+use crate::query::PromqlEvaluationRequest;
 use crate::values::{EvaluationTimes, TimedValue};
 
 /// Samples at arbitrary milliseconds within half an hour.
@@ -63,8 +63,8 @@ proptest! {
         instant in any::<bool>(),
     ) {
         let steps = if instant { EvaluationTimes::single(start) } else { EvaluationTimes::new(start, start + length, step) };
-        let question = |push_down| QueryRequest {
-            query: parse(&query).unwrap(), steps, instant, lookback_ms: DEFAULT_LOOKBACK_MS, samples_max: 1_000_000, range_ms_max: 0, push_down,
+        let question = |push_down| PromqlEvaluationRequest {
+            query: parse_promql_query(&query).unwrap(), steps, instant, lookback_ms: DEFAULT_LOOKBACK_MS, samples_max: 1_000_000, range_ms_max: 0, push_down,
         };
         let plain = run(&memory, question(false)).unwrap();
         let pushed = run(&memory, question(true)).unwrap();

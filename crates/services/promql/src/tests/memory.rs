@@ -6,19 +6,19 @@ use async_trait::async_trait;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, StatusError, label_name};
 
-use crate::plan::LabelProjection;
+use crate::plan::LabelsToKeep;
 use crate::source::{SampleLoadRequest, SeriesSource};
-use crate::values::{RangeSeries, TimedValue, WindowPointRule};
+use crate::values::{PointsInTimeWindowRule, RangeSeries, TimedValue};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemorySource(pub(super) BTreeMap<(String, Labels), Vec<TimedValue>>);
 
-fn wanted(labels: &Labels, wanted: &LabelProjection) -> Labels {
+fn wanted(labels: &Labels, wanted: &LabelsToKeep) -> Labels {
     match wanted {
-        LabelProjection::All => labels.clone(),
-        LabelProjection::Only(names) => labels.only(names),
-        LabelProjection::AllBut(names) => labels.without(names),
+        LabelsToKeep::All => labels.clone(),
+        LabelsToKeep::Only(names) => labels.only(names),
+        LabelsToKeep::AllBut(names) => labels.without(names),
     }
 }
 
@@ -51,7 +51,7 @@ impl SeriesSource for MemorySource {
                 name: Some(name.into()),
                 labels,
                 points: points.into_iter().collect(),
-                layout: WindowPointRule::Samples,
+                layout: PointsInTimeWindowRule::Samples,
             });
         Ok(series.collect())
     }

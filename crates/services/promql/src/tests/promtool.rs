@@ -51,7 +51,10 @@ fn unit_test(script: &Script) -> String {
 
 #[test]
 fn prometheus_says_the_same() {
-    let Some(promtool) = tools::find_program("prometheus_says_the_same", "promtool", &["--version"]) else { return };
+    let Some(promtool) = tools::find_program_or_skip_test("prometheus_says_the_same", "promtool", &["--version"])
+    else {
+        return;
+    };
     let folder = tempfile::tempdir().unwrap();
     let texts = [
         include_str!("selectors.txt"),

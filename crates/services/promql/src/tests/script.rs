@@ -15,9 +15,9 @@ use flamelake_model::{Labels, StatusError, label_name};
 
 use super::memory::MemorySource;
 use crate::document::QueryResult;
-use crate::parse::{parse, parse_duration_ms};
+use crate::parse::{parse_duration_ms, parse_promql_query};
 use crate::plan::DEFAULT_LOOKBACK_MS;
-use crate::query::{QueryRequest, execute};
+use crate::query::{PromqlEvaluationRequest, execute};
 use crate::values::{EvaluationTimes, Series};
 
 /// One `eval` or `fail` command with its expected result.
@@ -124,7 +124,7 @@ pub(super) fn metric(text: &str) -> (String, Labels) {
     if text.is_empty() || text == "{}" {
         return (String::new(), Labels::default());
     }
-    let crate::ast::Expr::Instant(selector) = parse(text).expect("a series").root else {
+    let crate::ast::Expr::Instant(selector) = parse_promql_query(text).expect("a series").root else {
         panic!("{text} is no series")
     };
     let pairs: Vec<(String, String)> =
@@ -159,9 +159,9 @@ pub(super) fn rows(answer: QueryResult) -> Rows {
     }
 }
 
-fn question(case: &Case, push_down: bool) -> Result<QueryRequest, StatusError> {
-    Ok(QueryRequest {
-        query: parse(&case.query)?,
+fn question(case: &Case, push_down: bool) -> Result<PromqlEvaluationRequest, StatusError> {
+    Ok(PromqlEvaluationRequest {
+        query: parse_promql_query(&case.query)?,
         steps: case.steps,
         instant: case.instant,
         lookback_ms: DEFAULT_LOOKBACK_MS,
@@ -171,7 +171,7 @@ fn question(case: &Case, push_down: bool) -> Result<QueryRequest, StatusError> {
     })
 }
 
-pub(super) fn run(memory: &MemorySource, question: QueryRequest) -> Result<Rows, StatusError> {
+pub(super) fn run(memory: &MemorySource, question: PromqlEvaluationRequest) -> Result<Rows, StatusError> {
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(execute(memory, question, rows))
 }

@@ -7,15 +7,15 @@ use std::path::Path;
 
 use async_trait::async_trait;
 use flamelake_model::{Labels, StatusError};
-use flamelake_testkit::shared::shared_dir;
+use flamelake_testkit::shared::shared_test_data_dir_or_skip;
 use parking_lot::Mutex;
 
 use self::format::{Case, Command, Expected, Rows, Value};
 use super::memory::{MemorySource, matches};
 use crate::document::QueryResult;
-use crate::parse::parse;
+use crate::parse::parse_promql_query;
 use crate::plan::DEFAULT_LOOKBACK_MS;
-use crate::query::{QueryRequest, execute};
+use crate::query::{PromqlEvaluationRequest, execute};
 use crate::source::{SampleLoadRequest, SeriesSource};
 use crate::values::RangeSeries;
 
@@ -97,12 +97,13 @@ fn rows(case: &Case, answer: QueryResult) -> Rows {
 
 fn play(store: &Store, case: &Case) -> Result<Rows, StatusError> {
     let Case { steps, instant, .. } = *case;
-    let query = parse(&case.query)?;
+    let query = parse_promql_query(&case.query)?;
     let lookback_ms = DEFAULT_LOOKBACK_MS;
     let samples_max = 1_000_000;
     // Push-down is off, because it is exact only for whole numbers below 2^53, and these files add 1 to 1e100. The module `laws` tests
     // push-down.
-    let question = QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
+    let question =
+        PromqlEvaluationRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let shown = case.clone();
     runtime.block_on(execute(store, question, move |answer| rows(&shown, answer)))
@@ -194,13 +195,17 @@ fn play_file(path: &Path, counts: &mut Counts, wrong: &mut Vec<String>) {
 #[test]
 fn prometheus_own_tests_pass_but_for_what_differs_on_purpose() {
     const WHO: &str = "prometheus_own_tests_pass_but_for_what_differs_on_purpose";
-    let Some(folder) = shared_dir(WHO).map(|shared| shared.join("promql")) else { return };
+    let Some(folder) = shared_test_data_dir_or_skip(WHO).map(|shared| shared.join("promql")) else { return };
     let files = std::fs::read_dir(&folder).into_iter().flatten().map(|entry| entry.unwrap().path());
     let mut files: Vec<_> =
         files.filter(|path| path.extension().is_some_and(|extension| extension == "test")).collect();
     files.sort();
     if files.is_empty() {
-        flamelake_testkit::skip(WHO, flamelake_testkit::SkipKind::SharedData, "the shared folder has no promql/*.test");
+        flamelake_testkit::report_skipped_test(
+            WHO,
+            flamelake_testkit::MissingTestPrerequisite::SharedData,
+            "the shared folder has no promql/*.test",
+        );
         return;
     }
     let mut counts = Counts::new();

@@ -31,7 +31,7 @@ async fn run_scenario(rng: &mut impl rand::Rng) {
                     [StorageOperation::Create, StorageOperation::Get, StorageOperation::List, StorageOperation::Delete]
                         [rng.random_range(0..4)];
                 let fault = if rng.random_bool(0.5) { StorageFault::LoseAnswer } else { StorageFault::Fail };
-                world.faults.inject_next(operation, rng.random_range(1..4), fault);
+                world.faults.inject_into_next_requests(operation, rng.random_range(1..4), fault);
             }
             2 => {
                 let answer = if rng.random_bool(0.5) { Answer::Fail } else { Answer::TakeAndFail };

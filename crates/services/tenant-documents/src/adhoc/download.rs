@@ -5,25 +5,25 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_rpc::{HttpError, TenancyMode};
 use http::{HeaderMap, header};
 
 use super::{AdHocProfiles, WHAT};
 
 impl AdHocProfiles {
     /// The download route on the public port.
-    pub fn http_routes(&self, tenancy: Tenancy) -> Router {
+    pub fn http_routes(&self, tenancy: TenancyMode) -> Router {
         Router::new().route("/api/v1/files/{id}", get(file)).with_state((self.clone(), tenancy))
     }
 }
 
 async fn file(
-    State((profiles, tenancy)): State<(AdHocProfiles, Tenancy)>,
+    State((profiles, tenancy)): State<(AdHocProfiles, TenancyMode)>,
     Path(id): Path<String>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let (_, file) = profiles.store.get(tenants.single_for_read(WHAT)?, &id).await?;
+    let (_, file) = profiles.store.get(tenants.single_tenant_for_read(WHAT)?, &id).await?;
     // An uploaded file can contain anything, so a browser must never render it as a page of this server.
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_rpc::RequestMemory;
+use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
 
 const NAME_BYTES_MAX: usize = 128;
@@ -88,7 +88,7 @@ impl Store {
         let stored = StoredFile::parse(id).ok_or_else(missing)?;
         match self.bucket.get(&format!("{}{id}", folder(tenant))).await {
             Ok(file) => {
-                RequestMemory::current().reserve_bytes(file.len())?;
+                RequestMemoryAccount::current().reserve_bytes(file.len())?;
                 Ok((stored, file))
             }
             Err(StorageError::NotFound { .. }) => Err(missing()),
@@ -112,7 +112,7 @@ fn folder(tenant: &TenantId) -> String {
 }
 
 fn status(error: StorageError) -> StatusError {
-    StatusError::from_coded(&error)
+    StatusError::from_error_with_code(&error)
 }
 
 #[cfg(test)]

@@ -5,9 +5,9 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use flamelake_config::Limits;
-use flamelake_formats::{AppName, DecodeLimits, Format, IngestQueryParams, PushSeries, decode};
+use flamelake_formats::{AppName, DecodeLimits, IngestQueryParams, ProfileFileFormat, PushSeries, decode_profile_body};
 use flamelake_model::ErrorCode;
-use flamelake_rpc::Tenancy;
+use flamelake_rpc::TenancyMode;
 use flamelake_testkit::{FakeClock, ProfileBuilder};
 use serde_json::Value;
 use tower::ServiceExt as _;
@@ -15,7 +15,7 @@ use tower::ServiceExt as _;
 use super::*;
 
 /// Decodes a flame graph document as the server does.
-fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
+fn flame_graph(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, String> {
     let limits = DecodeLimits::with_size_limit(1 << 30);
     let app = AppName::parse("adhoc").unwrap();
     let source = IngestQueryParams {
@@ -27,13 +27,13 @@ fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         sample_rate: 0,
         spy: String::new(),
     };
-    let decoded =
-        decode(file, "", Some(Format::Flamebearer), &source, limits).map_err(|refused| refused.to_string())?;
+    let decoded = decode_profile_body(file, "", Some(ProfileFileFormat::Flamebearer), &source, limits)
+        .map_err(|refused| refused.to_string())?;
     let pprof = |mut series: PushSeries| series.profiles.remove(0).content.into_pprof();
     Ok(decoded
         .series
         .into_iter()
-        .map(|one| AdHocPprof { is_estimated: false, name: "process_cpu".to_owned(), pprof: pprof(one) })
+        .map(|one| UploadedPprofProfile { is_estimated: false, name: "process_cpu".to_owned(), pprof: pprof(one) })
         .collect())
 }
 
@@ -50,7 +50,11 @@ impl World {
         let formats = |file: &Bytes| match &file[..2] {
             b"no" => Err("no profile".to_owned()),
             b"{\"" => flame_graph(file),
-            _ => Ok(vec![AdHocPprof { is_estimated: false, name: "process_cpu".to_owned(), pprof: file.clone() }]),
+            _ => Ok(vec![UploadedPprofProfile {
+                is_estimated: false,
+                name: "process_cpu".to_owned(),
+                pprof: file.clone(),
+            }]),
         };
         let profiles = AdHocProfiles::new(Bucket::in_memory(), clock.to_shared_clock(), limits, Arc::new(formats));
         Self { profiles, clock, tenant: TenantId::parse("a").unwrap() }
@@ -93,7 +97,7 @@ async fn what_is_uploaded_can_be_seen_again() {
     assert_eq!(response.profile_types, ["cpu"]);
     assert_eq!(names(&response.flamebearer_profile), ["a", "b", "main", "total"]);
     assert_eq!(world.get(&response.id, None).await.unwrap(), response);
-    let heap = ProfileBuilder::heap().time_ns(5).stack("main;c", &[1, 2, 3, 4]).gzip();
+    let heap = ProfileBuilder::heap().time_ns(5).add_sample("main;c", &[1, 2, 3, 4]).gzip();
     let heap = world.upload("heap", &heap).await.unwrap();
     assert_eq!((heap.profile_type.as_str(), heap.profile_types.len()), ("inuse_space", 4));
     assert_eq!(world.get(&heap.id, Some("alloc_space")).await.unwrap().profile_type, "alloc_space");
@@ -121,7 +125,7 @@ async fn two_files_are_compared() {
     );
     let document: Value = serde_json::from_str(&response.flamebearer_profile).unwrap();
     assert_eq!((&document["leftTicks"], &document["rightTicks"]), (&3.into(), &4.into()));
-    let heap = ProfileBuilder::heap().time_ns(5).stack("main;c", &[1, 2, 3, 4]).gzip();
+    let heap = ProfileBuilder::heap().time_ns(5).add_sample("main;c", &[1, 2, 3, 4]).gzip();
     let heap = world.upload("heap", &heap).await.unwrap().id;
     let error = world.profiles.diff(&world.tenant, request(&heap, None)).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::InvalidArgument);
@@ -174,7 +178,7 @@ async fn files_can_be_had_as_they_were_sent_by_their_own_tenant() {
     let get = async |tenant: &str, id: &str| {
         let request = Request::get(format!("/api/v1/files/{id}")).header("X-Scope-OrgID", tenant);
         let answer =
-            world.profiles.http_routes(Tenancy::Multi).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+            world.profiles.http_routes(TenancyMode::Multi).oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
         let (head, body) = answer.into_parts();
         (head, axum::body::to_bytes(body, usize::MAX).await.unwrap())
     };

@@ -7,11 +7,11 @@ use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileId, ProfileType, StatusError};
 use flamelake_pprof::frame::{ProfileFrame, ValueType};
 use flamelake_pprof::{ProfileDecoder, ProfileLimits};
-use flamelake_rpc::RequestMemory;
+use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolSource as _, SymbolTable};
+use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolSource as _, SymbolTable};
 
-use super::{AdHocPprof, FILE_BYTES_MAX};
+use super::{FILE_BYTES_MAX, UploadedPprofProfile};
 
 /// The types to show by default, in order of preference.
 const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
@@ -39,7 +39,7 @@ pub(super) struct TypeTree {
 
 /// Builds one tree per profile type, in the order of the file. Profiles with the same name and type are merged.
 pub(super) fn build(
-    profiles: Vec<AdHocPprof>,
+    profiles: Vec<UploadedPprofProfile>,
     filter: &StackFilter,
     clock: &SharedClock,
 ) -> Result<Vec<TypeTree>, StatusError> {
@@ -57,7 +57,7 @@ pub(super) fn build(
         now_ns: 1,
     };
     let is_estimated = profiles.iter().any(|profile| profile.is_estimated);
-    for AdHocPprof { name, pprof, .. } in profiles {
+    for UploadedPprofProfile { name, pprof, .. } in profiles {
         let labels = [("__name__".to_owned(), name.clone()), ("service_name".to_owned(), "adhoc".to_owned())];
         let frames = decoder.decode_to_profile_frames(&pprof, &labels, &limits, ProfileId([0; 16]));
         for mut frame in frames.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
@@ -91,7 +91,7 @@ fn place_anonymous_functions(frame: &mut ProfileFrame) {
 }
 
 fn add(out: &mut Vec<TypeTree>, name: &str, frame: &ProfileFrame, names: &Names) -> Result<(), StatusError> {
-    let memory = RequestMemory::current();
+    let memory = RequestMemoryAccount::current();
     let pair = |of: ValueType| (frame.strings.get(of.kind).to_owned(), frame.strings.get(of.unit).to_owned());
     let columns = frame.sample_types.len();
     let mut path = Vec::new();
@@ -130,15 +130,15 @@ struct Names {
 
 impl Names {
     fn of(frame: &ProfileFrame, filter: &StackFilter, is_late: &dyn Fn() -> bool) -> Result<Self, StatusError> {
-        let memory = RequestMemory::current();
+        let memory = RequestMemoryAccount::current();
         let mut table = SymbolTable::new();
         let mut stack_ids = Vec::new();
-        let bytes = count_nodes(frame) * (NODE_BYTES + LocationMatcher::WORKING_BYTES_PER_STACK);
+        let bytes = count_nodes(frame) * (NODE_BYTES + StackFilterLocationMatcher::WORKING_BYTES_PER_STACK);
         memory.reserve_bytes(bytes)?;
-        table.intern_frame(frame, &mut stack_ids);
+        table.intern_symbols_of_profile(frame, &mut stack_ids);
         let snapshot = table.snapshot();
-        let mut matcher = LocationMatcher::new(&snapshot, filter, "");
-        while matcher.match_next_batch() {
+        let mut matcher = StackFilterLocationMatcher::new(&snapshot, filter, "");
+        while matcher.match_batch_and_report_if_more() {
             if !filter.rules.is_empty() && is_late() {
                 let why = format!(
                     "the filter of stacks took longer than {FILTER_TIME_MAX:?}: use simpler regular expressions"
@@ -147,7 +147,7 @@ impl Names {
             }
         }
         let symbols = FilteredSymbols::new(&matcher);
-        memory.release(bytes);
+        memory.release_bytes(bytes);
         Ok(Self { symbols, stack_ids })
     }
 

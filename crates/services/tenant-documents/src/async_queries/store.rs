@@ -6,8 +6,8 @@ use std::fmt;
 use std::time::Duration;
 
 use flamelake_api::querier::v1;
-use flamelake_model::{AnswerWithExclusions, ErrorCode, StatusError, TenantId};
-use flamelake_object_storage::{Bucket, ObjectEntry, StorageError};
+use flamelake_model::{AnswerWithMissingDataList, ErrorCode, StatusError, TenantId};
+use flamelake_object_storage::{Bucket, StorageError, StoredObjectMetadata};
 use flamelake_runtime::clock::SharedClock;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ impl fmt::Display for Id {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Outcome {
     /// The query returned an answer.
-    Success(Box<AnswerWithExclusions<v1::SelectMergeStacktracesResponse>>),
+    Success(Box<AnswerWithMissingDataList<v1::SelectMergeStacktracesResponse>>),
     /// The query failed.
     Failure { error: String },
 }
@@ -135,7 +135,7 @@ impl Store {
     pub(super) async fn end(&self, tenant: &TenantId, id: &Id, ended: Outcome) -> Result<(), StatusError> {
         let (head, body) = match ended {
             Outcome::Success(answer) => {
-                let AnswerWithExclusions { value, excluded } = *answer;
+                let AnswerWithMissingDataList { value, excluded } = *answer;
                 let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), excluded };
                 (head, flamelake_rpc::large_answers::run_blocking(move || value.encode_to_vec()).await?)
             }
@@ -161,7 +161,7 @@ impl Store {
     pub(super) async fn list(&self, tenant: &TenantId) -> Result<Vec<StoredQuery>, StatusError> {
         let folder = folder(tenant);
         let mut kept: BTreeMap<Id, StoredQuery> = BTreeMap::new();
-        for ObjectEntry { key, last_modified_ms, .. } in self.bucket.list(&folder).await.map_err(status)? {
+        for StoredObjectMetadata { key, last_modified_ms, .. } in self.bucket.list(&folder).await.map_err(status)? {
             let Some((id, is_end)) = key.strip_prefix(&folder).and_then(parse_name) else { continue };
             let one = kept.entry(id).or_insert(StoredQuery { id, has_ended: false, modified_ms: i64::MIN });
             one.has_ended |= is_end;
@@ -207,7 +207,7 @@ fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
         return Ok(Outcome::Failure { error: head.error });
     }
     let value = v1::SelectMergeStacktracesResponse::decode(&bytes[at + 1..]).map_err(|error| damaged(key, &error))?;
-    Ok(Outcome::Success(Box::new(AnswerWithExclusions { value, excluded: head.excluded })))
+    Ok(Outcome::Success(Box::new(AnswerWithMissingDataList { value, excluded: head.excluded })))
 }
 
 /// Returns the id in an object name, and whether it is an `.end` object.
@@ -243,5 +243,5 @@ fn damaged(key: &str, why: &dyn fmt::Display) -> StatusError {
 }
 
 fn status(error: StorageError) -> StatusError {
-    StatusError::from_coded(&error)
+    StatusError::from_error_with_code(&error)
 }

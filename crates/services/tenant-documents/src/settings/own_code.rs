@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::OwnCodeCorrections;
+use flamelake_api::roles::OwnCodeRuleStore;
 use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use parking_lot::Mutex;
@@ -22,7 +22,7 @@ type Corrections = Arc<BTreeMap<String, StackFilter>>;
 pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantLife, (Duration, Corrections)>>>;
 
 #[async_trait]
-impl OwnCodeCorrections for TenantSettingsService {
+impl OwnCodeRuleStore for TenantSettingsService {
     async fn corrections(&self, tenant: &TenantId) -> Result<Corrections, StatusError> {
         let now = self.clock.monotonic();
         let life = self.lives.current(tenant);

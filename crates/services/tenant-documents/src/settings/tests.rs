@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{BucketDeps, RetryPolicy};
+use flamelake_object_storage::{BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use object_store::memory::InMemory;
 
@@ -12,7 +12,8 @@ use super::*;
 fn service() -> (TenantSettingsService, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+    let bucket =
+        Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
     (TenantSettingsService::new(bucket, SystemClock::shared(), flamelake_model::TenantLives::default()), faults)
 }
 
@@ -82,7 +83,7 @@ async fn everything_has_a_bound() {
 async fn changes_at_the_same_time_and_lost_answers_lose_nothing() {
     let (settings, faults) = service();
     let a = tenant("a");
-    faults.inject_for_keys(StorageOperation::Create, "", 3, 2, StorageFault::LoseAnswer);
+    faults.inject_into_requests_for_matching_keys(StorageOperation::Create, "", 3, 2, StorageFault::LoseAnswer);
     let changes = (0..8).map(|number| {
         let settings = settings.clone();
         let a = a.clone();

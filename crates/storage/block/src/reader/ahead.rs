@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_model::rows::{ProfileRow, SampleColumns};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
 
 use super::file::Prefetch;
@@ -23,12 +23,12 @@ use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
 /// Describes which data a query reads from each partition. The series are always read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReadRequirements {
+pub struct PartitionDataToRead {
     /// Whether the query reads profiles.
     pub profiles: bool,
     /// The level of detail at which the query reads symbols, if it does.
-    pub symbols: Option<SymbolDetail>,
-    /// Whether the query reads the names and files of functions, with [`BlockReader::functions`].
+    pub symbols: Option<SymbolDetailLevel>,
+    /// Whether the query reads the names and files of functions, with [`BlockReader::read_function_names_and_files`].
     pub functions: bool,
     /// How the query reads samples, if it does.
     pub samples: Option<SampleReadMode>,
@@ -41,8 +41,8 @@ pub struct ReadRequirements {
 pub enum SampleReadMode {
     /// The query needs only the sum per stack. It calls [`BlockReader::read_summed_samples`], which can use precomputed sums (rollups).
     Summed,
-    /// The query needs the samples of each profile. It calls [`BlockReader::samples`] with these columns.
-    Each(SampleColumns),
+    /// The query needs the samples of each profile. It calls [`BlockReader::read_sample_batches`] with these columns.
+    Each(OptionalSampleColumnsToRead),
 }
 
 /// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads
@@ -71,16 +71,16 @@ pub(super) struct TableRows {
     pub(super) rows: Vec<Range<u64>>,
 }
 
-impl ReadRequirements {
+impl PartitionDataToRead {
     /// Whether the query reads span or trace ids, which are never cached.
     fn has_ids(&self) -> bool {
-        matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != SampleColumns::default())
+        matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != OptionalSampleColumnsToRead::default())
     }
 
     /// Returns the columns that the query reads of a table. The list is empty if it does not read the table.
     fn columns(&self, table: Table) -> Vec<&'static str> {
         let has_symbols = self.symbols.is_some();
-        let has_locations = self.symbols == Some(SymbolDetail::Locations);
+        let has_locations = self.symbols == Some(SymbolDetailLevel::Locations);
         let if_so = |is_read: bool, columns: &[&'static str]| if is_read { columns.to_vec() } else { Vec::new() };
         let is_by_service = matches!(self.sums, Some(UsablePrecomputedSums::Stacks(_)));
         let mut columns = match table {
@@ -110,10 +110,10 @@ impl ReadRequirements {
 impl BlockReader {
     /// Splits a list of partitions into consecutive groups that are each small enough to be prefetched at once. Usually
     /// there is only one group.
-    pub fn split_for_read_ahead<'p>(
+    pub fn group_partitions_for_read_ahead<'p>(
         &self,
         partition_numbers: &'p [u16],
-        data_to_read: ReadRequirements,
+        data_to_read: PartitionDataToRead,
     ) -> Result<Vec<&'p [u16]>, ReadError> {
         let mut runs = Vec::new();
         let mut start = 0;
@@ -135,7 +135,7 @@ impl BlockReader {
     pub fn estimate_read_ahead_bytes(
         &self,
         partition_number: u16,
-        data_to_read: ReadRequirements,
+        data_to_read: PartitionDataToRead,
     ) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
@@ -162,7 +162,7 @@ impl BlockReader {
     pub async fn read_ahead(
         &self,
         partition_numbers: &[u16],
-        data_to_read: ReadRequirements,
+        data_to_read: PartitionDataToRead,
     ) -> Result<ReadAheadGuard, ReadError> {
         self.fetch_all_ahead(self.table_rows(partition_numbers, data_to_read)?).await
     }
@@ -172,7 +172,7 @@ impl BlockReader {
     ///
     /// If they are cached, [`read_ahead`](Self::read_ahead) fetches no samples. [`plan_sample_fetch`](Self::plan_sample_fetch) then selects
     /// exactly the samples that are needed.
-    pub fn is_index_cached(&self, partition_numbers: &[u16]) -> bool {
+    pub fn is_series_and_profile_index_cached(&self, partition_numbers: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
             self.kept(*part).is_ok_and(|kept| {
@@ -184,10 +184,10 @@ impl BlockReader {
     }
 
     /// Returns the rows that [`read_ahead`](Self::read_ahead) fetches.
-    fn table_rows(&self, parts: &[u16], needs: ReadRequirements) -> Result<Vec<TableRows>, ReadError> {
+    fn table_rows(&self, parts: &[u16], needs: PartitionDataToRead) -> Result<Vec<TableRows>, ReadError> {
         let mut room = self.sample_room();
         let mut wanted = Vec::new();
-        let has_index = self.is_index_cached(parts);
+        let has_index = self.is_series_and_profile_index_cached(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
             // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows that
@@ -219,8 +219,8 @@ impl BlockReader {
         Ok(wanted)
     }
 
-    /// Estimates the memory that [`load_index`](Self::load_index) will use.
-    pub fn estimate_index_bytes(&self) -> usize {
+    /// Estimates the memory that [`load_series_and_profile_index`](Self::load_series_and_profile_index) will use.
+    pub fn estimate_series_and_profile_index_bytes(&self) -> usize {
         let count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         let of = |partition: &PartitionMeta| {
             let profiles = count(partition.profiles).saturating_mul(size_of::<ProfileRow>());
@@ -231,10 +231,10 @@ impl BlockReader {
 
     /// Reads and caches the series and profiles of all partitions, so that later queries can start with the samples.
     #[boxed]
-    pub async fn load_index(&self) -> Result<(), ReadError> {
+    pub async fn load_series_and_profile_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
-        let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
-        for run in self.split_for_read_ahead(&parts, needs)? {
+        let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
+        for run in self.group_partitions_for_read_ahead(&parts, needs)? {
             let _ahead = self.read_ahead(run, needs).await?;
             for part in run {
                 self.index(*part).await?;
@@ -249,12 +249,12 @@ impl BlockReader {
     ///
     /// If there are very many profiles, only the series are fetched. Their labels then narrow down which profiles are needed.
     #[boxed]
-    pub async fn read_index_ahead(
+    pub async fn prefetch_series_and_profile_index(
         &self,
         partition_numbers: &[u16],
-        data_to_read: ReadRequirements,
+        data_to_read: PartitionDataToRead,
     ) -> Result<ReadAheadGuard, ReadError> {
-        let index = ReadRequirements { symbols: None, functions: false, ..data_to_read };
+        let index = PartitionDataToRead { symbols: None, functions: false, ..data_to_read };
         // Skip partitions whose series are cached. The query can match their labels at once, and then fetch only the profiles that it
         // needs.
         let is_unknown = |part: &u16| self.kept(*part).is_ok_and(|kept| kept.series.get().is_none());
@@ -266,7 +266,7 @@ impl BlockReader {
         }
         let mut wanted = self.table_rows(
             &partition_numbers,
-            if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index },
+            if bytes > READ_AHEAD_BYTES_MAX / 4 { PartitionDataToRead::default() } else { index },
         )?;
         wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
@@ -302,12 +302,12 @@ impl BlockReader {
     }
 
     /// Whether everything that a query would read of a table is already decoded and cached.
-    pub(super) fn is_cached(&self, part: u16, table: Table, needs: ReadRequirements) -> Result<bool, ReadError> {
+    pub(super) fn is_cached(&self, part: u16, table: Table, needs: PartitionDataToRead) -> Result<bool, ReadError> {
         let kept = self.kept(part)?;
         let has_symbols = match needs.symbols {
             None => true,
-            Some(SymbolDetail::Functions) => kept.trees.get().is_some(),
-            Some(SymbolDetail::Locations) => kept.locations.get().is_some(),
+            Some(SymbolDetailLevel::Functions) => kept.trees.get().is_some(),
+            Some(SymbolDetailLevel::Locations) => kept.locations.get().is_some(),
         };
         let partition = self.partition(part)?;
         Ok(match table {
@@ -329,7 +329,7 @@ impl BlockReader {
     }
 
     /// Returns the rows of the table `pushes` that a query needs and that are not cached.
-    fn missing_pushes(&self, part: u16, needs: ReadRequirements) -> Result<Vec<Range<u64>>, ReadError> {
+    fn missing_pushes(&self, part: u16, needs: PartitionDataToRead) -> Result<Vec<Range<u64>>, ReadError> {
         let partition = self.partition(part)?;
         let kept = self.kept(part)?.pushes.get();
         let mut missing = Vec::new();
@@ -346,7 +346,7 @@ impl BlockReader {
         &self,
         part: u16,
         table: Table,
-        needs: ReadRequirements,
+        needs: PartitionDataToRead,
         room: &mut usize,
     ) -> Result<bool, ReadError> {
         let by_time = match table {

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use flamelake_model::rows::{SampleBatch, SampleColumns};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
 use tokio::sync::OnceCell;
 
 use super::index::PartitionIndex;
@@ -66,8 +66,15 @@ impl BlockReader {
                 Some(kept) => emit_cached(kept, first, pieces, sink).await,
                 None => {
                     for batch in batches(pieces, BATCH_SAMPLES_MAX) {
-                        self.read_batch(part, Table::Samples, Some(index), &batch, SampleColumns::default(), sink)
-                            .await?;
+                        self.read_batch(
+                            part,
+                            Table::Samples,
+                            Some(index),
+                            &batch,
+                            OptionalSampleColumnsToRead::default(),
+                            sink,
+                        )
+                        .await?;
                     }
                 }
             }
@@ -117,7 +124,8 @@ impl BlockReader {
         let first = self.rows(part, table)?.start;
         let read = async {
             let in_file = first + rows.start..first + rows.end;
-            let mut samples = self.read_samples(part, table, &[in_file], SampleColumns::default()).await?;
+            let mut samples =
+                self.read_samples(part, table, &[in_file], OptionalSampleColumnsToRead::default()).await?;
             for (series, own) in of_series.filter(|(_, own)| !own.is_empty()) {
                 samples.multiply(in_memory(&(own.start - rows.start..own.end - rows.start)), index.scale(series));
             }

@@ -125,7 +125,9 @@ impl BlockFile {
         let key = format!("{}{}", self.folder, self.meta.name);
         match self.fetch_checked(&key, wanted).await {
             // The copy in the local disk cache may be damaged while the block is intact. Evict it and try once more.
-            Err(ReadError::Damaged { .. }) if self.bucket.forget_cached(&key, self.meta.bytes).await => {
+            Err(ReadError::Damaged { .. })
+                if self.bucket.evict_from_local_cache_if_enabled(&key, self.meta.bytes).await =>
+            {
                 self.fetch_checked(&key, wanted).await
             }
             fetched => fetched,
@@ -157,7 +159,7 @@ impl BlockFile {
 
     /// Classifies a failed read. A file of the wrong size is damaged: the object store is not at fault, and a retry will not help.
     async fn classify_failure(&self, key: &str, source: StorageError) -> ReadError {
-        match self.bucket.head(key).await {
+        match self.bucket.get_object_metadata(key).await {
             Ok(Some(found)) if found.bytes != self.meta.bytes => self
                 .damaged(format!("the file has {} bytes, but block.json lists {} bytes", found.bytes, self.meta.bytes)),
             _ => ReadError::Storage { file: self.meta.name.clone(), block: self.block, source },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray, MapArray, StringArray};
-use flamelake_model::rows::{ProfileRow, SeriesEntry};
+use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
 use flamelake_model::{LabelInterner, Labels, ProfileId, TimestampNs, label_name};
 
 use super::ReadError;
@@ -25,7 +25,7 @@ const RUNS_MAX: usize = 64;
 /// The decoded list of a partition's series. It is enough to answer queries for label names and values.
 #[derive(Debug)]
 pub(super) struct SeriesIndex {
-    pub(super) entries: Arc<[SeriesEntry]>,
+    pub(super) entries: Arc<[SeriesLabelsAndTimeRange]>,
     /// For each series, the factor by which its stored values are multiplied.
     scales: Vec<i64>,
     /// For each series, the range of its rows in the partition's list of profiles. The ranges are in order and cover the whole partition.
@@ -46,8 +46,11 @@ impl SeriesIndex {
         let max_times = series.numbers::<Int64Type>("max_time_ns")?;
         let runs = runs_of_types(&labels);
         let times = min_times.into_iter().zip(max_times);
-        let entry =
-            |(labels, (min, max))| SeriesEntry { labels, min_time: TimestampNs(min), max_time: TimestampNs(max) };
+        let entry = |(labels, (min, max))| SeriesLabelsAndTimeRange {
+            labels,
+            min_time: TimestampNs(min),
+            max_time: TimestampNs(max),
+        };
         Ok(Self {
             entries: labels.into_iter().zip(times).map(entry).collect(),
             scales: series.numbers::<Int64Type>("scale")?,
@@ -58,7 +61,8 @@ impl SeriesIndex {
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.entries.len() * (size_of::<SeriesEntry>() + size_of::<i64>() + size_of::<Range<u32>>()) + self.label_bytes
+        self.entries.len() * (size_of::<SeriesLabelsAndTimeRange>() + size_of::<i64>() + size_of::<Range<u32>>())
+            + self.label_bytes
     }
 }
 

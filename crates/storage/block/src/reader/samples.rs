@@ -5,8 +5,8 @@ use std::ops::Range;
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch};
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 
 use super::ReadError;
 use super::index::PartitionIndex;
@@ -25,7 +25,7 @@ pub(super) struct Samples {
 }
 
 /// Returns the names of the columns to read.
-pub(super) fn column_names(columns: SampleColumns) -> Vec<&'static str> {
+pub(super) fn column_names(columns: OptionalSampleColumnsToRead) -> Vec<&'static str> {
     let mut names = vec!["stack", "value"];
     names.extend(columns.spans.then_some("span_id"));
     names.extend(columns.traces.then_some("trace_id"));
@@ -35,7 +35,11 @@ pub(super) fn column_names(columns: SampleColumns) -> Vec<&'static str> {
 impl Samples {
     /// Decodes samples, and checks that every stack id is below `stack_count`. The caller must still multiply the values by the scale
     /// factor of their series.
-    pub(super) fn decode(columns: &Columns<'_>, wanted: SampleColumns, stack_count: u32) -> Result<Self, ReadError> {
+    pub(super) fn decode(
+        columns: &Columns<'_>,
+        wanted: OptionalSampleColumnsToRead,
+        stack_count: u32,
+    ) -> Result<Self, ReadError> {
         let stacks = columns.numbers::<UInt32Type>("stack")?;
         // Taking the maximum is one pass without branches, which is faster than a scan that stops early.
         if stacks.iter().copied().max().is_some_and(|stack| stack >= stack_count) {
@@ -211,7 +215,7 @@ pub(super) async fn emit_cached(
     let mut since_pause = 0;
     for piece in wanted {
         since_pause += kept.emit_piece(first, piece, sink);
-        if since_pause >= STEPS_BETWEEN_PAUSES {
+        if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
             yield_to_other_tasks().await;
             since_pause = 0;
         }

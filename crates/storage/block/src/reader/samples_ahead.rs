@@ -5,22 +5,22 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::SampleColumns;
+use flamelake_model::rows::OptionalSampleColumnsToRead;
 use flamelake_runtime::boxed;
 
-use super::ahead::{ReadAheadGuard, ReadRequirements, SampleReadMode, TableRows, push, try_reserve};
+use super::ahead::{PartitionDataToRead, ReadAheadGuard, SampleReadMode, TableRows, push, try_reserve};
 use super::cached_samples::group_by_run;
 use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};
-use crate::sums::QueryTimeCells;
+use crate::sums::QueryRangeInIntervals;
 use crate::table::Table;
 
 /// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
 #[derive(Debug, Default)]
 pub struct SampleFetchPlan {
-    columns: SampleColumns,
+    columns: OptionalSampleColumnsToRead,
     /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
@@ -53,7 +53,7 @@ impl SampleFetchPlan {
     /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first partition is
     /// included even if it is larger. `partition_numbers` must be ascending.
     #[boxed]
-    pub async fn leading_partitions_that_fit<'p>(
+    pub async fn first_partitions_within_byte_limit<'p>(
         &self,
         reader: &BlockReader,
         partition_numbers: &'p [u16],
@@ -77,7 +77,11 @@ impl SampleFetchPlan {
 
     /// Fetches the uncached samples of the partitions `partition_numbers`, which must be ascending.
     #[boxed]
-    pub async fn fetch(&self, reader: &BlockReader, partition_numbers: &[u16]) -> Result<ReadAheadGuard, ReadError> {
+    pub async fn fetch_uncached_samples(
+        &self,
+        reader: &BlockReader,
+        partition_numbers: &[u16],
+    ) -> Result<ReadAheadGuard, ReadError> {
         reader.fetch_all_ahead(self.table_rows(reader, partition_numbers).await?).await
     }
 
@@ -96,7 +100,7 @@ impl SampleFetchPlan {
             }
         }
         let mut columns = self.columns;
-        if columns != SampleColumns::default() && !samples.is_empty() {
+        if columns != OptionalSampleColumnsToRead::default() && !samples.is_empty() {
             columns = reader.table(Table::Samples).await?.present_columns(columns, &samples);
         }
         let of = |table, columns, rows: Vec<Range<u64>>| {
@@ -104,8 +108,8 @@ impl SampleFetchPlan {
         };
         let wanted = [
             of(Table::Samples, columns, samples),
-            of(Table::RollupSamples, SampleColumns::default(), sums),
-            of(Table::ServiceSamples, SampleColumns::default(), of_service),
+            of(Table::RollupSamples, OptionalSampleColumnsToRead::default(), sums),
+            of(Table::ServiceSamples, OptionalSampleColumnsToRead::default(), of_service),
         ];
         Ok(wanted.into_iter().flatten().collect())
     }
@@ -118,7 +122,7 @@ impl BlockReader {
         partition_numbers: &[u16],
         read_mode: SampleReadMode,
     ) -> Result<bool, ReadError> {
-        let needs = ReadRequirements { samples: Some(read_mode), ..ReadRequirements::default() };
+        let needs = PartitionDataToRead { samples: Some(read_mode), ..PartitionDataToRead::default() };
         for &part in partition_numbers {
             let is_empty = self.rows(part, Table::Samples)?.is_empty();
             if !is_empty && !self.is_cached(part, Table::Samples, needs)? {
@@ -140,7 +144,7 @@ impl BlockReader {
     ) -> Result<SampleFetchPlan, ReadError> {
         let columns = match read_mode {
             SampleReadMode::Each(columns) => columns,
-            SampleReadMode::Summed => SampleColumns::default(),
+            SampleReadMode::Summed => OptionalSampleColumnsToRead::default(),
         };
         let mut plan = SampleFetchPlan { columns, room: self.sample_room(), ..SampleFetchPlan::default() };
         for (part, series) in series_by_partition {
@@ -160,7 +164,7 @@ impl BlockReader {
     pub async fn plan_service_rollup_fetch(
         &self,
         series_by_partition: &[(u16, &[u32])],
-        intervals: QueryTimeCells,
+        intervals: QueryRangeInIntervals,
     ) -> Result<SampleFetchPlan, ReadError> {
         let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
         for &(part, series) in series_by_partition.iter().filter(|(_, series)| !series.is_empty()) {
@@ -168,7 +172,7 @@ impl BlockReader {
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
             let mut left = room;
-            for cell in intervals.cells_overlapping_partition(self.partition(part)?) {
+            for cell in intervals.intervals_overlapping_partition(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
                     self,
@@ -227,7 +231,7 @@ impl BlockReader {
         } else {
             (pieces(index, series, from, to), true)
         };
-        if plan.columns != SampleColumns::default() {
+        if plan.columns != OptionalSampleColumnsToRead::default() {
             return Ok(MissingRows {
                 part,
                 samples: singles.iter().map(Piece::rows).collect(),

@@ -4,8 +4,8 @@
 use std::ops::Range;
 
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{SampleBatch, SampleColumns};
-use flamelake_runtime::{STEPS_BETWEEN_PAUSES, yield_to_other_tasks};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 
 use super::cached_samples::group_by_run;
 use super::index::PartitionIndex;
@@ -110,7 +110,7 @@ impl BlockReader {
         let mut since_pause = 0;
         for (piece, cached) in found {
             since_pause += cached.samples.emit_piece(cached.rows.start, &piece, sink);
-            if since_pause >= STEPS_BETWEEN_PAUSES {
+            if since_pause >= LOOP_ITERATIONS_BETWEEN_YIELDS {
                 yield_to_other_tasks().await;
                 since_pause = 0;
             }
@@ -121,7 +121,8 @@ impl BlockReader {
             PieceOrigin::Service(part) => (part, Table::ServiceSamples),
         };
         for batch in batches(&missing, BATCH_SAMPLES_MAX) {
-            let read = self.read_batch(part, table, index, &batch, SampleColumns::default(), sink).await?;
+            let read =
+                self.read_batch(part, table, index, &batch, OptionalSampleColumnsToRead::default(), sink).await?;
             for (piece, rows) in piece_positions(&batch) {
                 self.pieces.insert(origin, piece.rows(), &read.stacks[rows.clone()], &read.values[rows]);
             }

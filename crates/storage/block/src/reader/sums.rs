@@ -4,14 +4,16 @@
 use std::ops::Range;
 
 use arrow_array::types::Int64Type;
-use flamelake_model::coverage::PushSummary;
+use flamelake_model::coverage::ConsecutivePushesSummary;
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
 
 use super::piece_cache::PieceOrigin;
 use super::rollups::{ROLLUP_COLUMNS, Rollup, Rollups, as_pieces, as_profiles};
 use super::{BlockReader, ReadError};
-use crate::sums::{PushSectionId, PushSectionKind, PushSummaryRow, QueryTimeCells, SECTIONS, time_range_ms};
+use crate::sums::{
+    ProfileTotalsRow, ProfileTotalsSectionId, ProfileTotalsSectionKind, QueryRangeInIntervals, SECTIONS, time_range_ms,
+};
 use crate::table::{PUSH_COLUMNS, Table};
 
 /// Inclusive time ranges that the precomputed sums of a whole service do not cover. They must be read from the individual series.
@@ -20,11 +22,11 @@ type Gaps = Vec<(TimestampNs, TimestampNs)>;
 impl BlockReader {
     /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
     /// their fields `series` and `owner`, and then by time. They are decoded once and cached.
-    pub async fn read_push_summaries(
+    pub async fn read_precomputed_profile_totals(
         &self,
         partition_number: u16,
-        section: PushSectionId,
-    ) -> Result<&[PushSummaryRow], ReadError> {
+        section: ProfileTotalsSectionId,
+    ) -> Result<&[ProfileTotalsRow], ReadError> {
         let (at, rows) = self.find_section(partition_number, section)?;
         let read = || async {
             let series = 0..self.series_index(partition_number).await?.entries.len() as i64;
@@ -34,7 +36,7 @@ impl BlockReader {
                 PUSH_COLUMNS.iter().map(|name| read.numbers::<Int64Type>(name)).collect::<Result<_, _>>()?;
             let rows =
                 (0..read.rows()).map(|row| decode(std::array::from_fn(|at| columns[at][row]), section.0, &series));
-            let rows: Box<[PushSummaryRow]> = rows.collect::<Option<_>>().ok_or_else(|| {
+            let rows: Box<[ProfileTotalsRow]> = rows.collect::<Option<_>>().ok_or_else(|| {
                 read.damaged("a row refers to a series that does not exist, or has an invalid time or count")
             })?;
             self.count_cached(size_of_val(&*rows));
@@ -46,7 +48,11 @@ impl BlockReader {
     }
 
     /// Returns the index of a section of the table `pushes`, and the section's rows in the file.
-    pub(super) fn find_section(&self, part: u16, section: PushSectionId) -> Result<(usize, Range<u64>), ReadError> {
+    pub(super) fn find_section(
+        &self,
+        part: u16,
+        section: ProfileTotalsSectionId,
+    ) -> Result<(usize, Range<u64>), ReadError> {
         let tables = &self.partition(part)?.tables;
         let at = SECTIONS.iter().position(|known| *known == section);
         let at = at.ok_or_else(|| self.damaged_meta(format!("pushes.parquet has no section {section:?}")))?;
@@ -62,7 +68,7 @@ impl BlockReader {
         &self,
         partition_number: u16,
         series_index: u32,
-        range: QueryTimeCells,
+        range: QueryRangeInIntervals,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Gaps, ReadError> {
         let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
@@ -83,7 +89,7 @@ impl BlockReader {
         &self,
         part: u16,
         series: u32,
-        range: QueryTimeCells,
+        range: QueryRangeInIntervals,
     ) -> Result<(Vec<(u32, Rollup)>, Gaps), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {
@@ -104,7 +110,8 @@ impl BlockReader {
         // range.
         let (first_ms, last_ms) = time_range_ms(partition);
         let from = TimestampMs(if range.from_ms <= first_ms { first_ms - DAY_MS } else { range.from_ms }).to_ns();
-        let to = TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns();
+        let to =
+            TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns_of_millisecond();
         let own = all.series().find(|first| type_of(*first) == type_of(series));
         let mut rollups = own.map(|own| all.cover(own, from.0, to.0).rollups).unwrap_or_default();
         rollups.sort_by_key(|rollup| (rollup.samples().start, rollup.samples().end));
@@ -117,16 +124,22 @@ impl BlockReader {
     }
 }
 
-fn decode(row: [i64; 9], pushers: PushSectionKind, known: &Range<i64>) -> Option<PushSummaryRow> {
+fn decode(row: [i64; 9], pushers: ProfileTotalsSectionKind, known: &Range<i64>) -> Option<ProfileTotalsRow> {
     let [series, owner, first_ms, spread_ms, tail_ms, pushes, timed_pushes, duration_ns, total] = row;
     let last_ms = first_ms.checked_add(spread_ms)?;
     let pushes = pushes.try_into().ok()?;
     let timed_pushes = timed_pushes.try_into().ok()?;
-    let summary =
-        PushSummary { first_ms, last_ms, end_ms: last_ms.checked_add(tail_ms)?, pushes, timed_pushes, duration_ns };
+    let summary = ConsecutivePushesSummary {
+        first_ms,
+        last_ms,
+        end_ms: last_ms.checked_add(tail_ms)?,
+        pushes,
+        timed_pushes,
+        duration_ns,
+    };
     let is_valid = pushes > 0
         && known.contains(&series)
         && known.contains(&owner)
-        && (pushers != PushSectionKind::Members || known.contains(&total));
-    is_valid.then_some(PushSummaryRow { series: series as u32, owner: owner as u32, summary, total })
+        && (pushers != ProfileTotalsSectionKind::Members || known.contains(&total));
+    is_valid.then_some(ProfileTotalsRow { series: series as u32, owner: owner as u32, summary, total })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
 use flamelake_model::top_k::CallTrie;
-use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource, SymbolTableId};
+use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -26,7 +26,7 @@ pub(super) struct LocationTable {
     stack_parents: Vec<u32>,
     stack_locations: Vec<u32>,
     locations: Vec<Location>,
-    lines: Vec<LineView>,
+    lines: Vec<FunctionAndLineNumber>,
     mappings: Vec<Mapping>,
     texts: Texts,
     functions: Vec<Function>,
@@ -262,7 +262,7 @@ impl LocationTable {
                     return Err(frames
                         .damaged(format!("location {location} refers to function {function}, which does not exist")));
                 }
-                self.lines.push(LineView { function, line: line.unwrap_or_default() });
+                self.lines.push(FunctionAndLineNumber { function, line: line.unwrap_or_default() });
                 let last = self.locations.last_mut().expect("pushed or found above");
                 last.lines_end = self.lines.len() as u32;
             }
@@ -273,7 +273,7 @@ impl LocationTable {
     pub(super) fn memory_bytes(&self) -> usize {
         (self.stack_parents.capacity() + self.stack_locations.capacity()) * size_of::<u32>()
             + self.locations.capacity() * size_of::<Location>()
-            + self.lines.capacity() * size_of::<LineView>()
+            + self.lines.capacity() * size_of::<FunctionAndLineNumber>()
             + self.mappings.capacity() * size_of::<Mapping>()
             + self.functions.capacity() * size_of::<Function>()
             + self.texts.memory_bytes()
@@ -339,7 +339,7 @@ impl BlockSymbols {
     }
 
     fn location_table(&self) -> &LocationTable {
-        self.location_table.as_ref().expect("the symbols must be read with SymbolDetail::Locations")
+        self.location_table.as_ref().expect("the symbols must be read with SymbolDetailLevel::Locations")
     }
 }
 

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
 use arrow_array::{Array, RecordBatch};
-use flamelake_model::rows::SampleColumns;
+use flamelake_model::rows::OptionalSampleColumnsToRead;
 use flamelake_runtime::boxed;
 use parking_lot::Mutex;
 use parquet::arrow::ProjectionMask;
@@ -173,8 +173,12 @@ impl TableReader {
     }
 
     /// Narrows the optional sample columns to those that may have values in these rows.
-    pub(super) fn present_columns(&self, columns: SampleColumns, rows: &[Range<u64>]) -> SampleColumns {
-        SampleColumns {
+    pub(super) fn present_columns(
+        &self,
+        columns: OptionalSampleColumnsToRead,
+        rows: &[Range<u64>],
+    ) -> OptionalSampleColumnsToRead {
+        OptionalSampleColumnsToRead {
             spans: columns.spans && self.has_values("span_id", rows),
             traces: columns.traces && self.has_values("trace_id", rows),
         }

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 
 use arrow_array::Int64Array;
-use flamelake_model::coverage::{PROCESS_POOL_WEIGHT_SCALE, PushSummary};
+use flamelake_model::coverage::{ConsecutivePushesSummary, PROCESS_POOL_WEIGHT_SCALE};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_snapshot_series, label_name};
 
 use super::column::{Column, part_column, values};
-use crate::sums::{POOL_MS_MIN, PushSectionKind, PushSummaryRow, SECTIONS};
+use crate::sums::{POOL_MS_MIN, ProfileTotalsRow, ProfileTotalsSectionKind, SECTIONS};
 use crate::table::PUSH_COLUMNS;
 
 /// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
@@ -44,7 +44,7 @@ struct Pool {
 struct Pushes<'a> {
     series: &'a [SeriesProfiles<'a>],
     /// For each profile of each series, the index of the series under which the profile's push is counted. A push that was split into
-    /// several series counts only in the first of them. See [`PushSummaryRow::owner`].
+    /// several series counts only in the first of them. See [`ProfileTotalsRow::owner`].
     owners: Vec<Vec<u32>>,
 }
 
@@ -52,7 +52,7 @@ struct Pushes<'a> {
 /// reduce the number of rows enough.
 pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
     // Skip a partition that is empty, or whose profiles were already replaced by one sum per hour. It gets no rows in the table `pushes`.
-    series.first().filter(|(labels, _)| !hourly::is_hourly_sum(labels))?;
+    series.first().filter(|(labels, _)| !hourly::is_series_of_hourly_sums(labels))?;
     let pushes = Pushes { series, owners: find_owners(series) };
     let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
     let mut members = Vec::new();
@@ -63,9 +63,9 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
-            let summary = PushSummary::from_push(0, weight);
+            let summary = ConsecutivePushesSummary::from_push(0, weight);
             for own in &pool.processes {
-                members.extend(own.iter().map(|&series| PushSummaryRow {
+                members.extend(own.iter().map(|&series| ProfileTotalsRow {
                     series,
                     owner: own[0],
                     summary,
@@ -77,22 +77,22 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     members.sort_unstable_by_key(|row| row.series);
     let all = count(&mut (0..series.len() as u32));
     let pooled = count(&mut members.iter().map(|row| row.series));
-    let short: Vec<PushSummaryRow> =
+    let short: Vec<ProfileTotalsRow> =
         (0..series.len() as u32).flat_map(|at| join(pushes.rows_of(at).collect(), 5 * MINUTE_MS)).collect();
     let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
     let sections = SECTIONS.map(|(pushers, step_ms)| match pushers {
-        PushSectionKind::Members => members.clone(),
-        PushSectionKind::Pools => Some(join(of_pools.clone(), step_ms))
+        ProfileTotalsSectionKind::Members => members.clone(),
+        ProfileTotalsSectionKind::Pools => Some(join(of_pools.clone(), step_ms))
             .filter(|joined| joined.len() * REDUCTION_MIN <= pooled)
             .unwrap_or_default(),
-        PushSectionKind::Unpooled | PushSectionKind::Pooled => {
+        ProfileTotalsSectionKind::Unpooled | ProfileTotalsSectionKind::Pooled => {
             let rows = if step_ms == HOUR_MS { &long } else { &short };
             let is_pooled =
-                |row: &PushSummaryRow| members.binary_search_by_key(&row.series, |member| member.series).is_ok();
+                |row: &ProfileTotalsRow| members.binary_search_by_key(&row.series, |member| member.series).is_ok();
             rows.iter()
                 .copied()
                 .filter(|row| {
-                    rows.len() * REDUCTION_MIN <= all && is_pooled(row) == (pushers == PushSectionKind::Pooled)
+                    rows.len() * REDUCTION_MIN <= all && is_pooled(row) == (pushers == ProfileTotalsSectionKind::Pooled)
                 })
                 .collect()
         }
@@ -106,8 +106,8 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     ))
 }
 
-fn encode(&PushSummaryRow { series, owner, summary, total }: &PushSummaryRow) -> [i64; 9] {
-    let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = summary;
+fn encode(&ProfileTotalsRow { series, owner, summary, total }: &ProfileTotalsRow) -> [i64; 9] {
+    let ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = summary;
     [
         series.into(),
         owner.into(),
@@ -123,7 +123,7 @@ fn encode(&PushSummaryRow { series, owner, summary, total }: &PushSummaryRow) ->
 }
 
 /// Sorts the rows, and merges consecutive rows that have the same `series` and `owner` and fall into the same interval of `step_ms`.
-fn join(mut rows: Vec<PushSummaryRow>, step_ms: i64) -> Vec<PushSummaryRow> {
+fn join(mut rows: Vec<ProfileTotalsRow>, step_ms: i64) -> Vec<ProfileTotalsRow> {
     rows.sort_by_key(|row| (row.series, row.owner, row.summary.first_ms));
     rows.dedup_by(|next, row| {
         let belongs =
@@ -140,7 +140,7 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
         let own = by_type
-            .entry((empty_profile::profile_type_of_series(labels), labels.get(label_name::STRIPPED_BY_SAMPLING)))
+            .entry((empty_profile::profile_type_of_series(labels), labels.get(label_name::STACKS_DROPPED_BY_SAMPLING)))
             .or_default();
         own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
     }
@@ -157,10 +157,10 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
 
 impl Pushes<'_> {
     /// Returns one unmerged row for each profile of a series.
-    fn rows_of(&self, series: u32) -> impl Iterator<Item = PushSummaryRow> {
+    fn rows_of(&self, series: u32) -> impl Iterator<Item = ProfileTotalsRow> {
         self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
-            let summary = PushSummary::from_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
-            PushSummaryRow { series, owner, summary, total: row.total }
+            let summary = ConsecutivePushesSummary::from_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
+            ProfileTotalsRow { series, owner, summary, total: row.total }
         })
     }
 
@@ -178,7 +178,7 @@ impl Pushes<'_> {
             at
         };
         for (at, ((labels, _), owners)) in (0..).zip(self.series.iter().zip(&self.owners)) {
-            let twin = *by_labels.entry(empty_profile::to_regular_series_labels(labels)).or_insert(at);
+            let twin = *by_labels.entry(empty_profile::restore_profile_type_label(labels)).or_insert(at);
             for other in owners.chunk_by(u32::eq).map(|same| same[0]).chain([twin]) {
                 let one = find(&mut roots, at);
                 let other = find(&mut roots, other);
@@ -220,7 +220,7 @@ impl Pushes<'_> {
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
             is_snapshot_series(labels)
-                || [label_name::STRIPPED_BY_SAMPLING, label_name::SAMPLING_RULE]
+                || [label_name::STACKS_DROPPED_BY_SAMPLING, label_name::SAMPLING_RULE]
                     .iter()
                     .any(|name| labels.get(name).is_some())
         };
@@ -228,11 +228,13 @@ impl Pushes<'_> {
             return None;
         }
         let rows = process.iter().flat_map(|at| self.rows_of(*at)).filter(|row| row.owner == row.series);
-        let mut pushes: Vec<PushSummary> = rows.map(|row| row.summary).collect();
+        let mut pushes: Vec<ConsecutivePushesSummary> = rows.map(|row| row.summary).collect();
         pushes.sort_by_key(|push| push.first_ms);
-        let follows =
-            |pair: &[PushSummary]| 2 * (pair[1].first_ms - pair[0].end_ms).abs() < pair[0].end_ms - pair[0].first_ms;
-        let is_short = |push: &PushSummary| (1..=MINUTE_MS + MINUTE_MS / 10).contains(&(push.end_ms - push.first_ms));
+        let follows = |pair: &[ConsecutivePushesSummary]| {
+            2 * (pair[1].first_ms - pair[0].end_ms).abs() < pair[0].end_ms - pair[0].first_ms
+        };
+        let is_short =
+            |push: &ConsecutivePushesSummary| (1..=MINUTE_MS + MINUTE_MS / 10).contains(&(push.end_ms - push.first_ms));
         let (last, others) = pushes.split_last()?;
         let weight = (last.first_ms - pushes[0].first_ms) as f64 * 1e6
             / others.iter().map(|other| other.duration_ns as f64).sum::<f64>();
@@ -241,14 +243,14 @@ impl Pushes<'_> {
     }
 
     /// Adds up the profile totals of a group of processes, and returns one row per minute.
-    fn summarise_pool(&self, pool: &Pool) -> Vec<PushSummaryRow> {
+    fn summarise_pool(&self, pool: &Pool) -> Vec<ProfileTotalsRow> {
         let first = pool.processes[0][0];
         let mut all = Vec::new();
         let mut joined = 0;
-        let to_pool = |row: PushSummaryRow| {
+        let to_pool = |row: ProfileTotalsRow| {
             // If a push was split into several series, each series adds its total. Only the first series counts the push and its duration.
-            let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
-            PushSummaryRow {
+            let uncounted = ConsecutivePushesSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
+            ProfileTotalsRow {
                 series: first,
                 owner: first,
                 summary: if row.owner == row.series { row.summary } else { uncounted },

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use arrow_array::builder::Int64Builder;
 use arrow_array::builder::{StringBuilder, UInt32Builder};
 use arrow_array::{BooleanArray, Int64Array, StringArray, UInt8Array, UInt32Array, UInt64Array};
-use flamelake_symbols::{FunctionView, MappingView, NATIVE_BUILD_IDS_MAX, SymbolSource};
+use flamelake_symbols::{FunctionView, MappingView, SymbolSource, UNSYMBOLISED_BUILD_IDS_MAX};
 
 use super::column::{Column, part_column, values};
 use super::preorder::{DROPPED, Preorder};
@@ -125,7 +125,7 @@ impl<'a> UsedSymbols<'a> {
         };
         let found: BTreeSet<&str> =
             self.location_order.iter().filter_map(build_id).filter(|id| !id.is_empty()).collect();
-        found.into_iter().take(NATIVE_BUILD_IDS_MAX).map(str::to_owned).collect()
+        found.into_iter().take(UNSYMBOLISED_BUILD_IDS_MAX).map(str::to_owned).collect()
     }
 
     /// Returns one row per line of each location. A location without lines gets one row with a null function.

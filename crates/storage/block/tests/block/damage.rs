@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_block::reader::ReadError;
 use flamelake_block::writer::block_folder;
-use flamelake_object_storage::{Bucket, LocalCache, LocalCacheConfig};
+use flamelake_object_storage::{Bucket, ObjectDiskCache, ObjectDiskCacheConfig};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
 
@@ -59,8 +59,8 @@ async fn damage_on_this_machines_disk_is_healed_from_the_bucket() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().to_owned();
     let hour = Duration::from_secs(3600);
-    let config = LocalCacheConfig { dir: dir.clone(), bytes_max: 1 << 30, age_max: hour };
-    let cache = LocalCache::open(&config, SystemClock::shared(), &Registry::new()).unwrap();
+    let config = ObjectDiskCacheConfig { dir: dir.clone(), bytes_max: 1 << 30, age_max: hour };
+    let cache = ObjectDiskCache::open(&config, SystemClock::shared(), &Registry::new()).unwrap();
     let bucket = store(&block.files).await.with_local_cache(cache);
     let good = read_all(&bucket).await.unwrap();
     let folders = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());

@@ -6,9 +6,9 @@ use std::process::Command;
 
 use flamelake_block::reader::BlockReader;
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{SampleBatch, SampleColumns};
-use flamelake_symbols::SymbolDetail;
-use flamelake_testkit::{package_dir, tools};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_symbols::SymbolDetailLevel;
+use flamelake_testkit::{cargo_package_dir, tools};
 
 use crate::support::{Shape, open, partition, store, write};
 
@@ -16,8 +16,8 @@ use crate::support::{Shape, open, partition, store, write};
 async fn sums(reader: &BlockReader) -> BTreeMap<(String, String, String), i64> {
     let mut sums = BTreeMap::new();
     for partition in &reader.meta().partitions {
-        let series = reader.series(partition.part).await.unwrap();
-        let symbols = reader.symbols(partition.part, SymbolDetail::Functions).await.unwrap();
+        let series = reader.read_partition_series(partition.part).await.unwrap();
+        let symbols = reader.read_partition_symbols(partition.part, SymbolDetailLevel::Functions).await.unwrap();
         let all: Vec<u32> = (0..series.len() as u32).collect();
         let mut sink = |batch: SampleBatch<'_>| {
             let kind = series[batch.series as usize].labels.value_or_empty("__profile_type__");
@@ -30,7 +30,10 @@ async fn sums(reader: &BlockReader) -> BTreeMap<(String, String, String), i64> {
         };
         let from = TimestampNs(i64::MIN);
         let to = TimestampNs(i64::MAX);
-        reader.samples(partition.part, &all, from, to, SampleColumns::default(), &mut sink).await.unwrap();
+        reader
+            .read_sample_batches(partition.part, &all, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
+            .await
+            .unwrap();
     }
     sums
 }
@@ -44,8 +47,8 @@ async fn duckdb_gets_the_same_sums() {
     for (name, bytes) in &block.files {
         std::fs::write(folder.path().join(name), bytes).unwrap();
     }
-    let script = package_dir().join("tests/block/duckdb_sums.py");
-    let views = package_dir().join("../../../docs/formats/block.sql");
+    let script = cargo_package_dir().join("tests/block/duckdb_sums.py");
+    let views = cargo_package_dir().join("../../../docs/formats/block.sql");
     let output = Command::new(python).arg(script).arg(views).current_dir(folder.path()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let ours = sums(&open(&store(&block.files).await).await.unwrap()).await;

@@ -4,12 +4,12 @@
 use std::fs;
 
 use bytes::Bytes;
-use flamelake_testkit::package_dir;
+use flamelake_testkit::cargo_package_dir;
 
 use crate::support::{open, rows_read, store};
 
 fn files() -> Vec<(String, Bytes)> {
-    let folder = package_dir().join("testdata/blocks/v1/block");
+    let folder = cargo_package_dir().join("testdata/blocks/v1/block");
     let files = fs::read_dir(&folder).unwrap();
     let read =
         |file: fs::DirEntry| (file.file_name().into_string().unwrap(), Bytes::from(fs::read(file.path()).unwrap()));
@@ -26,5 +26,5 @@ async fn version_1_is_read() {
             text += &format!("  {row}\n");
         }
     }
-    assert_eq!(text, fs::read_to_string(package_dir().join("testdata/blocks/v1/rows.txt")).unwrap());
+    assert_eq!(text, fs::read_to_string(cargo_package_dir().join("testdata/blocks/v1/rows.txt")).unwrap());
 }

@@ -3,13 +3,13 @@
 //! Memory can be measured because the test runner gives each test its own process.
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, META_FILE};
+use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta};
 use flamelake_block::reader::{BlockReader, ReadError};
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
+use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, block_folder};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{SampleBatch, SampleColumns};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
 use flamelake_object_storage::Bucket;
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
 use flamelake_testkit::fuzz;
 
@@ -32,7 +32,7 @@ fn small_block() -> FinishedBlock {
     }
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdentity { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources };
+    let identity = BlockIdAndOrigin { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources };
     let block = writer.finish(identity).unwrap();
     assert!(block.meta.partitions.iter().any(|partition| !partition.tables.rollups.is_empty()), "there are rollups");
     block
@@ -69,15 +69,15 @@ async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError>
     let to = TimestampNs(i64::MAX);
     for partition in &reader.meta().partitions {
         let part = partition.part;
-        let series = reader.series(part).await?;
+        let series = reader.read_partition_series(part).await?;
         let all: Vec<u32> = (0..series.len() as u32 + 1).collect();
         out.extend(series.iter().map(|entry| format!("{part} {}", entry.labels)));
         let mut profiles = |number, rows: &[_]| out.push(format!("{number} {rows:?}"));
-        reader.profiles(part, &all, from, to, &mut profiles).await?;
-        let functions = reader.symbols(part, SymbolDetail::Functions).await?;
-        let locations = reader.symbols(part, SymbolDetail::Locations).await?;
+        reader.read_profile_rows(part, &all, from, to, &mut profiles).await?;
+        let functions = reader.read_partition_symbols(part, SymbolDetailLevel::Functions).await?;
+        let locations = reader.read_partition_symbols(part, SymbolDetailLevel::Locations).await?;
         for spans in [false, true] {
-            let columns = SampleColumns { spans, traces: spans };
+            let columns = OptionalSampleColumnsToRead { spans, traces: spans };
             let mut sink = |batch: SampleBatch<'_>| {
                 for row in batch.profiles {
                     let rows = row.samples_start as usize..row.samples_end as usize;
@@ -87,7 +87,7 @@ async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError>
                     }
                 }
             };
-            reader.samples(part, &all, from, to, columns, &mut sink).await?;
+            reader.read_sample_batches(part, &all, from, to, columns, &mut sink).await?;
         }
         let mut sums = |batch: SampleBatch<'_>| {
             for (stack, value) in batch.stacks.iter().zip(batch.values) {
@@ -169,10 +169,10 @@ fn fuzz_block_files() {
         let (name, original) = &block.files[usize::from(*number) % block.files.len()];
         let has_valid_checksums = checksum_mode % 2 == 1;
         let put = |name: &str, bytes: Vec<u8>| runtime.block_on(bucket.put(&key(name), Bytes::from(bytes))).unwrap();
-        match (has_valid_checksums, name == META_FILE) {
+        match (has_valid_checksums, name == BLOCK_META_FILE_NAME) {
             (true, true) => put(name, with_valid_checksum(bytes)),
             (true, false) => {
-                put(META_FILE, with_file(&block.meta, name, bytes).to_json());
+                put(BLOCK_META_FILE_NAME, with_file(&block.meta, name, bytes).to_json());
                 put(name, bytes.to_vec());
             }
             (false, _) => put(name, bytes.to_vec()),
@@ -182,7 +182,7 @@ fn fuzz_block_files() {
             Err(error) => assert!(!error.to_string().is_empty()),
         }
         put(name, original.to_vec());
-        put(META_FILE, block.meta.to_json());
+        put(BLOCK_META_FILE_NAME, block.meta.to_json());
     });
     assert_eq!(runtime.block_on(read(&bucket)).unwrap(), good);
     assert!(peak_bytes() - before < GROWTH_BYTES_MAX, "it took {} MiB", (peak_bytes() - before) >> 20);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::reader::BlockReader;
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{SampleBatch, SampleColumns};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
 
 use crate::rollups::with_rollups;
 use crate::support::{Shape, open, partition, store, write};
@@ -25,7 +25,10 @@ async fn sums(reader: &BlockReader, series: &[u32], rolled: bool) -> Sums {
     let to = TimestampNs(i64::MAX);
     match rolled {
         true => reader.read_summed_samples(0, series, from, to, &mut sink).await.unwrap(),
-        false => reader.samples(0, series, from, to, SampleColumns::default(), &mut sink).await.unwrap(),
+        false => reader
+            .read_sample_batches(0, series, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
+            .await
+            .unwrap(),
     }
     sums
 }
@@ -37,7 +40,7 @@ async fn a_type_is_kept_without_the_others() {
     {
         let bucket = store(&block.files).await;
         let reader = open(&bucket).await.unwrap();
-        let all = reader.series(0).await.unwrap();
+        let all = reader.read_partition_series(0).await.unwrap();
         let of_type = |wanted: &str| -> Vec<u32> {
             let is_wanted = |at: &u32| all[*at as usize].labels.value_or_empty("__profile_type__").starts_with(wanted);
             (0..all.len() as u32).filter(is_wanted).collect()

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, SampleReadMode};
-use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock};
+use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{SampleBatch, SampleColumns};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
 use proptest::prelude::*;
 
 use crate::support::{Shape, ULID, open, partition, store, tenant, write};
@@ -21,12 +21,12 @@ fn finish(mut writer: BlockWriter, rows: Vec<PartitionRows>) -> FinishedBlock {
     rows.into_iter().for_each(|rows| writer.write_partition(rows).unwrap());
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    writer.finish(BlockIdentity { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
+    writer.finish(BlockIdAndOrigin { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
 }
 
 /// Returns the sums by series and stack, and the number of rows that were read.
 async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeMap<(u32, u32), i64>, usize) {
-    let series: Vec<u32> = (0..reader.series(0).await.unwrap().len() as u32).collect();
+    let series: Vec<u32> = (0..reader.read_partition_series(0).await.unwrap().len() as u32).collect();
     let mut sums: BTreeMap<(u32, u32), i64> = BTreeMap::new();
     let mut rows = 0_usize;
     let mut sink = |batch: SampleBatch<'_>| {
@@ -44,7 +44,10 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
     if rolled {
         reader.read_summed_samples(0, &series, from, to, &mut sink).await.unwrap();
     } else {
-        reader.samples(0, &series, from, to, SampleColumns::default(), &mut sink).await.unwrap();
+        reader
+            .read_sample_batches(0, &series, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
+            .await
+            .unwrap();
     }
     (sums, rows)
 }
@@ -149,7 +152,10 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
         }
         vec![rows]
     };
-    let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_rollups(), over_two_days());
+    let long = finish(
+        BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_multi_hour_rollups_and_service_sums(),
+        over_two_days(),
+    );
     let long = store(&long.files).await;
     let short = store(&with_rollups(over_two_days()).files).await;
     let long = open(&long).await.unwrap();

@@ -1,8 +1,8 @@
 //! Round trips: what was written is read back, by rows, names, time and series.
 
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{SampleBatch, SampleColumns};
-use flamelake_symbols::SymbolDetail;
+use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_symbols::SymbolDetailLevel;
 use proptest::prelude::*;
 
 use crate::support::{Shape, open, partition, rows_read, rows_written, store, write};
@@ -76,7 +76,10 @@ fn one_series_is_read_without_the_others() {
             by_series[batch.series as usize].0.extend_from_slice(batch.stacks);
             by_series[batch.series as usize].1.extend_from_slice(batch.values);
         };
-        whole.samples(0, &all, times.0, times.1, SampleColumns::default(), &mut sink).await.unwrap();
+        whole
+            .read_sample_batches(0, &all, times.0, times.1, OptionalSampleColumnsToRead::default(), &mut sink)
+            .await
+            .unwrap();
         for series in [5, 2, 7] {
             let mut got = (Vec::new(), Vec::new());
             let mut sink = |batch: SampleBatch<'_>| {
@@ -84,12 +87,12 @@ fn one_series_is_read_without_the_others() {
                 got.0.extend_from_slice(batch.stacks);
                 got.1.extend_from_slice(batch.values);
             };
-            part.samples(
+            part.read_sample_batches(
                 0,
                 &[series, series],
                 times.0,
                 times.1,
-                SampleColumns { spans: true, traces: false },
+                OptionalSampleColumnsToRead { spans: true, traces: false },
                 &mut sink,
             )
             .await
@@ -98,8 +101,10 @@ fn one_series_is_read_without_the_others() {
         }
         // Unknown series have no rows, an unknown partition is an error.
         let mut nothing = |_: SampleBatch<'_>| panic!("no such series");
-        part.samples(0, &[99], times.0, times.1, SampleColumns::default(), &mut nothing).await.unwrap();
-        assert!(part.series(1).await.is_err());
+        part.read_sample_batches(0, &[99], times.0, times.1, OptionalSampleColumnsToRead::default(), &mut nothing)
+            .await
+            .unwrap();
+        assert!(part.read_partition_series(1).await.is_err());
         assert!(whole.memory_bytes() > part.memory_bytes());
     });
 }
@@ -129,7 +134,7 @@ fn names_are_distinct_and_only_used_symbols_are_kept() {
     let block = write(vec![rows]);
     runtime().block_on(async {
         let reader = open(&store(&block.files).await).await.unwrap();
-        let symbols = reader.symbols(0, SymbolDetail::Functions).await.unwrap();
+        let symbols = reader.read_partition_symbols(0, SymbolDetailLevel::Functions).await.unwrap();
         assert_eq!(symbols.stack_count(), depth);
         let names: std::collections::BTreeSet<&str> =
             (0..symbols.name_count()).map(|name| symbols.name(name)).collect();

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, ReadError};
-use flamelake_block::writer::{BlockIdentity, FinishedBlock, block_folder, write_block};
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesRows};
+use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, block_folder, write_block};
+use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesRows};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::Mapping;
-use flamelake_symbols::SymbolDetail;
+use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{SymbolSource, SymbolTable};
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -43,12 +43,12 @@ pub(crate) fn partition(service: &str, seed: u64, shape: Shape) -> PartitionRows
 
 /// Returns symbols of every kind, and the stacks of one profile frame, including the empty stack.
 fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u32>) {
-    let mut frame = FrameBuilder::cpu(service).start_series(&[]);
+    let mut frame = ProfileFrameBuilder::cpu(service).start_series(&[]);
     for number in 0..random.random_range(1..120) {
         let depth = random.random_range(1..12);
         let stack: Vec<String> =
             (0..depth).map(|level| format!("f{}", level * 3 + random.random_range(0..5_u32))).collect();
-        frame = frame.stack(&format!("main;{};leaf{number}", stack.join(";")), &[1]);
+        frame = frame.add_sample(&format!("main;{};leaf{number}", stack.join(";")), &[1]);
     }
     let mut frame = frame.build();
     let build_id = frame.strings.push("build-1");
@@ -87,7 +87,7 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
     frame.stack_ends.push(frame.stack_locations.len() as u32);
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame, &mut stacks);
+    table.intern_symbols_of_profile(&frame, &mut stacks);
     (Arc::new(table.snapshot()), stacks)
 }
 
@@ -139,7 +139,7 @@ fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &m
 
 pub(crate) fn write(partitions: Vec<PartitionRows>) -> FinishedBlock {
     let identity =
-        BlockIdentity { ulid: ULID, tenant: tenant(), level: 0, log_ranges: Vec::new(), sources: Vec::new() };
+        BlockIdAndOrigin { ulid: ULID, tenant: tenant(), level: 0, log_ranges: Vec::new(), sources: Vec::new() };
     write_block(identity, partitions.into_iter()).unwrap()
 }
 
@@ -198,12 +198,12 @@ fn profile_text(labels: &Labels, row: &ProfileRow) -> String {
 pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i64) -> Result<Vec<String>, ReadError> {
     let from = TimestampNs(from);
     let to = TimestampNs(to);
-    let series = reader.series(part).await?;
+    let series = reader.read_partition_series(part).await?;
     let all: Vec<u32> = (0..series.len() as u32).collect();
-    let symbols = reader.symbols(part, SymbolDetail::Locations).await?;
+    let symbols = reader.read_partition_symbols(part, SymbolDetailLevel::Locations).await?;
     let mut out = Vec::new();
     reader
-        .profiles(part, &all, from, to, &mut |number, rows| {
+        .read_profile_rows(part, &all, from, to, &mut |number, rows| {
             out.extend(rows.iter().map(|row| profile_text(&series[number as usize].labels, row)));
         })
         .await?;
@@ -211,7 +211,7 @@ pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i6
     let mut sink = |batch: SampleBatch<'_>| {
         without_spans.extend(batch.stacks.iter().copied().zip(batch.values.iter().copied()));
     };
-    reader.samples(part, &all, from, to, SampleColumns::default(), &mut sink).await?;
+    reader.read_sample_batches(part, &all, from, to, OptionalSampleColumnsToRead::default(), &mut sink).await?;
     let mut with_spans = Vec::new();
     let mut sink = |batch: SampleBatch<'_>| {
         with_spans.extend(batch.stacks.iter().copied().zip(batch.values.iter().copied()));
@@ -228,7 +228,9 @@ pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i6
             }
         }
     };
-    reader.samples(part, &all, from, to, SampleColumns { spans: true, traces: true }, &mut sink).await?;
+    reader
+        .read_sample_batches(part, &all, from, to, OptionalSampleColumnsToRead { spans: true, traces: true }, &mut sink)
+        .await?;
     assert_eq!(with_spans, without_spans);
     out.sort();
     Ok(out)

@@ -23,7 +23,9 @@ impl CatalogStore {
             // still in it.
             let is_recent = self.is_recent(meta.ulid);
             for range in rows_to_flush_again(evidence, &meta) {
-                if is_recent || self.inner.bucket.head(&keys::segment(&range.log, range.to)).await?.is_some() {
+                if is_recent
+                    || self.inner.bucket.get_object_metadata(&keys::segment(&range.log, range.to)).await?.is_some()
+                {
                     evidence.found.remove(&meta.ulid);
                     break;
                 }
@@ -43,8 +45,9 @@ fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRa
         return Vec::new();
     }
     let own = RowSet::from_block(meta).without_blocks(live()).without(&evidence.erasures.emptied);
-    let above: Vec<_> = own.ranges().filter(|range| range.to > state.watermark(&range.log)).cloned().collect();
+    let above: Vec<_> =
+        own.ranges().filter(|range| range.to > state.last_flushed_segment(&range.log)).cloned().collect();
     // A flush begins right after the watermark (the last log position in committed blocks). If this block begins later, a commit in between
     // was lost, and this is not just a late flush.
-    if above.iter().any(|range| range.from > state.watermark(&range.log)) { Vec::new() } else { above }
+    if above.iter().any(|range| range.from > state.last_flushed_segment(&range.log)) { Vec::new() } else { above }
 }

@@ -131,7 +131,7 @@ fn an_evicted_catalog_leaves_its_version_and_watermarks() {
     cache.put(&tenant(0), confirmed(state(6, 1), Duration::ZERO));
     assert!(cache.get(&tenant(0)).is_none());
     let seen = cache.last_seen(&tenant(0)).unwrap();
-    assert_eq!((seen.version, seen.watermark("ingester/log")), (7, 7));
+    assert_eq!((seen.version, seen.last_flushed_segment("ingester/log")), (7, 7));
     cache.forget(&tenant(0));
     assert_eq!(cache.last_seen(&tenant(0)), None);
 }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_catalog::{
-    CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, InvalidCommit, SweepReport, Ulid,
+    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit, GarbageCollectionReport, InvalidCommit,
+    Ulid,
 };
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
@@ -31,7 +32,10 @@ fn store_on(bucket: &Bucket, clock: SharedClock) -> CatalogStore {
 fn faulty_bucket() -> (Bucket, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default()), faults)
+    (
+        Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default()),
+        faults,
+    )
 }
 
 fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {
@@ -52,7 +56,7 @@ fn flush(catalog: &CatalogStore, state: &CatalogState, from: u64, to: u64) -> Co
 async fn flushed(catalog: &CatalogStore, from: u64, to: u64) -> Arc<CatalogState> {
     let state = catalog.load(&tenant()).await.unwrap();
     let outcome = catalog.commit(&tenant(), flush(catalog, &state, from, to)).await.unwrap();
-    assert!(matches!(outcome, CommitOutcome::Committed(_)), "{outcome:?}");
+    assert!(matches!(outcome, CatalogCommitOutcome::Committed(_)), "{outcome:?}");
     Arc::clone(outcome.state())
 }
 
@@ -73,7 +77,7 @@ async fn what_one_commits_another_loads() {
     for step in 0..11 {
         let written = flushed(&one, step * 10, step * 10 + 10).await;
         assert_eq!(two.load(&tenant()).await.unwrap(), written);
-        assert_eq!(written.watermark(LOG), step * 10 + 10);
+        assert_eq!(written.last_flushed_segment(LOG), step * 10 + 10);
     }
     let fresh = store_on(&bucket, SystemClock::shared());
     let loaded = fresh.load(&tenant()).await.unwrap();
@@ -91,21 +95,24 @@ async fn a_repeated_flush_changes_nothing() {
     let empty = CatalogState::default();
     let commit = flush(&one, &empty, 0, 10);
     let own = commit.add[0].ulid;
-    assert!(matches!(one.commit(&tenant(), commit.clone()).await.unwrap(), CommitOutcome::Committed(_)));
+    assert!(matches!(one.commit(&tenant(), commit.clone()).await.unwrap(), CatalogCommitOutcome::Committed(_)));
     let again = one.commit(&tenant(), commit).await.unwrap();
-    assert!(matches!(&again, CommitOutcome::AlreadyDone(state) if state.blocks.contains_key(&own)));
+    assert!(matches!(&again, CatalogCommitOutcome::AlreadyDone(state) if state.blocks.contains_key(&own)));
     // A peer that recovers the same rows gets `AlreadyDone`, and its own block is not added.
     let peers = flush(&two, &empty, 0, 10);
     let theirs = peers.add[0].ulid;
     let outcome = two.commit(&tenant(), peers).await.unwrap();
-    assert!(matches!(&outcome, CommitOutcome::AlreadyDone(state) if !state.blocks.contains_key(&theirs)));
+    assert!(matches!(&outcome, CatalogCommitOutcome::AlreadyDone(state) if !state.blocks.contains_key(&theirs)));
     // The commit extends beyond the watermark, so the remaining rows need a new block.
     let outcome = two.commit(&tenant(), flush(&two, &empty, 0, 15)).await.unwrap();
-    assert!(matches!(&outcome, CommitOutcome::Rebuild { watermarks, .. } if watermarks[LOG] == 10), "{outcome:?}");
+    assert!(
+        matches!(&outcome, CatalogCommitOutcome::Rebuild { watermarks, .. } if watermarks[LOG] == 10),
+        "{outcome:?}"
+    );
     // A commit must not leave a gap above the watermark.
     let outcome = two.commit(&tenant(), flush(&two, &empty, 12, 15)).await.unwrap();
     assert!(
-        matches!(&outcome, CommitOutcome::Invalid { why: InvalidCommit::Watermark { at: 10, .. }, .. }),
+        matches!(&outcome, CatalogCommitOutcome::Invalid { why: InvalidCommit::Watermark { at: 10, .. }, .. }),
         "{outcome:?}"
     );
     assert_eq!(two.load(&tenant()).await.unwrap().version, 1);
@@ -124,9 +131,9 @@ async fn a_lost_compaction_race_is_told() {
     let merged = catalog.commit(&tenant(), merge(first)).await.unwrap();
     assert_eq!(merged.state().blocks.keys().copied().collect::<Vec<_>>(), [first]);
     assert_eq!(merged.state().removed.len(), 2);
-    assert!(matches!(catalog.commit(&tenant(), merge(first)).await.unwrap(), CommitOutcome::AlreadyDone(_)));
+    assert!(matches!(catalog.commit(&tenant(), merge(first)).await.unwrap(), CatalogCommitOutcome::AlreadyDone(_)));
     let lost = catalog.commit(&tenant(), merge(second)).await.unwrap();
-    assert!(matches!(lost, CommitOutcome::Invalid { why: InvalidCommit::NotLive { .. }, .. }));
+    assert!(matches!(lost, CatalogCommitOutcome::Invalid { why: InvalidCommit::NotLive { .. }, .. }));
 }
 
 #[tokio::test]
@@ -135,13 +142,13 @@ async fn unclear_answers_are_judged_by_what_is_stored() {
         let (bucket, faults) = faulty_bucket();
         let catalog = store_on(&bucket, SystemClock::shared());
         for step in 0..6 {
-            faults.inject_next(StorageOperation::Create, step as usize % 3, fault.clone());
+            faults.inject_into_next_requests(StorageOperation::Create, step as usize % 3, fault.clone());
             let state = catalog.load(&tenant()).await.unwrap();
             let outcome = catalog.commit(&tenant(), flush(&catalog, &state, step, step + 1)).await.unwrap();
-            assert!(matches!(outcome, CommitOutcome::Committed(_)), "{fault:?}: {outcome:?}");
+            assert!(matches!(outcome, CatalogCommitOutcome::Committed(_)), "{fault:?}: {outcome:?}");
         }
         let fresh = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-        assert_eq!((fresh.version, fresh.blocks.len(), fresh.watermark(LOG)), (6, 6, 6), "{fault:?}");
+        assert_eq!((fresh.version, fresh.blocks.len(), fresh.last_flushed_segment(LOG)), (6, 6, 6), "{fault:?}");
     }
 }
 
@@ -150,15 +157,15 @@ async fn a_store_that_is_away_is_said_so_and_the_same_commit_may_come_again() {
     let (bucket, faults) = faulty_bucket();
     let catalog = store_on(&bucket, SystemClock::shared());
     let commit = flush(&catalog, &CatalogState::default(), 0, 1);
-    faults.inject_next(StorageOperation::Create, 100, StorageFault::LoseAnswer);
+    faults.inject_into_next_requests(StorageOperation::Create, 100, StorageFault::LoseAnswer);
     // The first attempt is stored, and the second attempt finds it in the chain.
-    assert!(matches!(catalog.commit(&tenant(), commit.clone()).await.unwrap(), CommitOutcome::Committed(_)));
+    assert!(matches!(catalog.commit(&tenant(), commit.clone()).await.unwrap(), CatalogCommitOutcome::Committed(_)));
     faults.clear();
-    faults.inject_next(StorageOperation::Get, 100, StorageFault::Fail);
+    faults.inject_into_next_requests(StorageOperation::Get, 100, StorageFault::Fail);
     let error = catalog.commit(&tenant(), commit.clone()).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::Unavailable);
     faults.clear();
-    assert!(matches!(catalog.commit(&tenant(), commit).await.unwrap(), CommitOutcome::AlreadyDone(_)));
+    assert!(matches!(catalog.commit(&tenant(), commit).await.unwrap(), CatalogCommitOutcome::AlreadyDone(_)));
 }
 
 fn key(version: u64) -> String {
@@ -218,7 +225,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
             let is_gone = version == 6 && cut.is_none();
             let catalog = store_on(&bucket, SystemClock::shared());
             let state = catalog.load(&tenant()).await.unwrap();
-            assert_eq!((state.blocks.len(), state.watermark(LOG)), if is_gone { (5, 5) } else { (6, 6) });
+            assert_eq!((state.blocks.len(), state.last_flushed_segment(LOG)), if is_gone { (5, 5) } else { (6, 6) });
             assert_eq!(catalog.uncommitted_blocks(&tenant(), &state).await.unwrap().len(), usize::from(is_gone));
             assert!(state.lost.is_empty(), "{version} {cut:?}: {:?}", state.lost);
             if !is_gone {
@@ -227,7 +234,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
                 // The chain continues, both for the process that saw the damage and for a new one.
                 flushed(&catalog, 6, 7).await;
                 let fresh = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-                assert_eq!((fresh.version, fresh.watermark(LOG)), (state.version + 1, 7));
+                assert_eq!((fresh.version, fresh.last_flushed_segment(LOG)), (state.version + 1, 7));
             }
         }
     }
@@ -244,7 +251,7 @@ async fn what_no_block_holds_is_noted_as_lost() {
     for _ in 0..2 {
         let state = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
         assert_eq!(state.lost, [LogRange::new(LOG, 2, 3)]);
-        assert_eq!((state.blocks.len(), state.watermark(LOG)), (5, 6));
+        assert_eq!((state.blocks.len(), state.last_flushed_segment(LOG)), (5, 6));
     }
 }
 
@@ -285,15 +292,15 @@ async fn a_late_block_lies_below_the_floor_and_is_built_again() {
     clock.advance(Duration::from_secs(25 * 3600));
     assert_eq!(
         catalog.sweep_garbage(&tenant()).await.unwrap(),
-        SweepReport::default(),
+        GarbageCollectionReport::default(),
         "the grace begins when it is seen"
     );
     clock.advance(Duration::from_secs(24 * 3600));
     let report = catalog.sweep_garbage(&tenant()).await.unwrap();
-    assert_eq!(report, SweepReport { orphans: 1, ..SweepReport::default() });
+    assert_eq!(report, GarbageCollectionReport { orphans: 1, ..GarbageCollectionReport::default() });
     assert!(bucket.list("tenants/t/blocks/").await.unwrap().is_empty());
     let outcome = catalog.commit(&tenant(), late).await.unwrap();
-    assert!(matches!(outcome, CommitOutcome::Invalid { why: InvalidCommit::BelowFloor { .. }, .. }));
+    assert!(matches!(outcome, CatalogCommitOutcome::Invalid { why: InvalidCommit::BelowFloor { .. }, .. }));
     // Even if the clock is set far back, new ids are above the floor.
     clock.jump_to_unix_nanos(1_600_000_000_000_000_000);
     let state = catalog.load(&tenant()).await.unwrap();
@@ -318,7 +325,7 @@ async fn removed_blocks_stay_for_a_while_and_live_ones_stay() {
     let again = catalog.commit(&tenant(), retention).await.unwrap();
     assert_eq!(again.state().version, outcome.state().version, "{again:?}");
     clock.advance(Duration::from_secs(3600));
-    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap(), SweepReport::default());
+    assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap(), GarbageCollectionReport::default());
     clock.advance(Duration::from_secs(3600));
     assert_eq!(catalog.sweep_garbage(&tenant()).await.unwrap().removed, 1);
     let state = catalog.load(&tenant()).await.unwrap();
@@ -348,8 +355,8 @@ async fn old_commits_go_and_a_sleeper_starts_anew() {
     // chain.
     let late = flush(&sleeper, &sleeper.cached_state(&tenant()).unwrap(), 13, 14);
     let outcome = sleeper.commit(&tenant(), late).await.unwrap();
-    assert!(matches!(&outcome, CommitOutcome::Committed(state) if state.version == 14), "{outcome:?}");
-    assert_eq!(store_on(&bucket, clock.to_shared_clock()).load(&tenant()).await.unwrap().watermark(LOG), 14);
+    assert!(matches!(&outcome, CatalogCommitOutcome::Committed(state) if state.version == 14), "{outcome:?}");
+    assert_eq!(store_on(&bucket, clock.to_shared_clock()).load(&tenant()).await.unwrap().last_flushed_segment(LOG), 14);
 }
 
 #[tokio::test]
@@ -400,7 +407,7 @@ async fn a_catalog_that_was_never_read_takes_two_rounds() {
         flushed(&writer, at, at + 1).await;
     }
     for operation in [StorageOperation::List, StorageOperation::Get] {
-        faults.inject_for_keys(operation, "", 0, 10_000, StorageFault::Delay(LATENCY));
+        faults.inject_into_requests_for_matching_keys(operation, "", 0, 10_000, StorageFault::Delay(LATENCY));
     }
     let rounds = async |catalog: &CatalogStore, version: u64| {
         let started = tokio::time::Instant::now();

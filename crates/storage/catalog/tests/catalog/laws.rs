@@ -7,7 +7,7 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, StoredCommit, Ulid};
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use object_store::memory::InMemory;
 use prometheus::Registry;
@@ -42,8 +42,8 @@ async fn flusher(catalog: CatalogStore, mut random: StdRng) {
                 Err(_) => continue,
             },
         };
-        let from = state.watermark(LOG);
-        if from == ROWS && catalog.load(&tenant()).await.is_ok_and(|state| state.watermark(LOG) == ROWS) {
+        let from = state.last_flushed_segment(LOG);
+        if from == ROWS && catalog.load(&tenant()).await.is_ok_and(|state| state.last_flushed_segment(LOG) == ROWS) {
             return;
         }
         let to = (from + random.random_range(1..8)).min(ROWS);
@@ -84,7 +84,7 @@ fn check_exactly_once(state: &CatalogState) {
         .flat_map(|meta| meta.log_ranges.iter().flat_map(|range| range.from + 1..=range.to))
         .collect();
     rows.sort_unstable();
-    assert_eq!(rows, (1..=state.watermark(LOG)).collect::<Vec<_>>());
+    assert_eq!(rows, (1..=state.last_flushed_segment(LOG)).collect::<Vec<_>>());
 }
 
 async fn run(seed: u64) {
@@ -97,12 +97,22 @@ async fn run(seed: u64) {
             [StorageFault::Fail, StorageFault::LoseAnswer, StorageFault::Conflict][random.random_range(0..3)].clone();
         // A read cannot fail with "already exists".
         let fault = if operation == StorageOperation::Get { StorageFault::Fail } else { fault };
-        faults.inject_for_keys(operation, "", random.random_range(0..60), random.random_range(0..2), fault);
+        faults.inject_into_requests_for_matching_keys(
+            operation,
+            "",
+            random.random_range(0..60),
+            random.random_range(0..2),
+            fault,
+        );
     }
     let inner = Arc::new(InMemory::new());
     let store = Arc::new(FaultyStore::new(Arc::clone(&inner) as _, faults.clone()));
     let catalog = || {
-        let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::single_attempt(), BucketDeps::default());
+        let bucket = Bucket::from_store(
+            Arc::clone(&store) as _,
+            RetryPolicy::single_attempt(),
+            BucketClockAndMetricsRegistry::default(),
+        );
         let config = CatalogConfig { checkpoint_every: 5, ..CatalogConfig::default() };
         CatalogStore::new(bucket, SystemClock::shared(), config, &Registry::new())
     };
@@ -114,14 +124,18 @@ async fn run(seed: u64) {
     Box::pin(all).await;
     faults.clear();
     let last = catalog().load(&tenant()).await.unwrap();
-    assert_eq!(last.watermark(LOG), ROWS);
+    assert_eq!(last.last_flushed_segment(LOG), ROWS);
     check_exactly_once(&last);
     check_every_version(&store).await;
 }
 
 /// The invariant must also hold at every version that a reader could have seen.
 async fn check_every_version(store: &Arc<FaultyStore>) {
-    let bucket = Bucket::from_store(Arc::clone(store) as _, RetryPolicy::single_attempt(), BucketDeps::default());
+    let bucket = Bucket::from_store(
+        Arc::clone(store) as _,
+        RetryPolicy::single_attempt(),
+        BucketClockAndMetricsRegistry::default(),
+    );
     let mut covered = 0;
     let mut blocks = BTreeMap::new();
     for entry in bucket.list("tenants/t/catalog/").await.unwrap() {

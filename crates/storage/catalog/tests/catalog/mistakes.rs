@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, LogRange};
 use flamelake_catalog::{
-    BlockKeepReason, CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome, GracePeriodCondition,
-    RemovalReason, SweepReport, Ulid,
+    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit, GarbageCollectionReport,
+    GracePeriodCondition, ReasonToKeepUnlistedBlock, RemovalReason, Ulid,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::{Clock as _, SystemClock};
 use flamelake_testkit::{FakeClock, seeded_rng};
 use object_store::memory::InMemory;
@@ -40,7 +40,11 @@ impl Installation {
     fn new() -> Self {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+        let bucket = Bucket::from_store(
+            Arc::new(store),
+            RetryPolicy::single_attempt(),
+            BucketClockAndMetricsRegistry::default(),
+        );
         // The in-memory store timestamps objects with the system clock.
         let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
         Self { catalog: open(&bucket, &clock), bucket, faults, clock }
@@ -67,7 +71,7 @@ impl Installation {
     }
 
     async fn upload(&self, from: u64, to: u64, sources: &[Ulid]) -> Arc<BlockMeta> {
-        let ulid = self.catalog.next_block_id_after(&*self.state().await, sources);
+        let ulid = self.catalog.next_block_id_after_replaced_blocks(&*self.state().await, sources);
         let table = FileMeta {
             name: "samples.parquet".to_owned(),
             bytes: 1,
@@ -95,11 +99,11 @@ impl Installation {
 
     async fn commit(&self, commit: Commit) {
         let outcome = self.catalog.commit(&tenant(), commit).await.unwrap();
-        assert!(matches!(outcome, CommitOutcome::Committed(_)), "{outcome:?}");
+        assert!(matches!(outcome, CatalogCommitOutcome::Committed(_)), "{outcome:?}");
     }
 
     async fn flush(&self) -> Arc<BlockMeta> {
-        let from = self.state().await.watermark(LOG);
+        let from = self.state().await.last_flushed_segment(LOG);
         let meta = self.upload(from, from + 1, &[]).await;
         let covered = BTreeMap::from([(LOG.to_owned(), (from, from + 1))]);
         self.commit(Commit { add: vec![Arc::clone(&meta)], covered, ..Commit::default() }).await;
@@ -136,7 +140,7 @@ impl Installation {
     }
 
     /// Sweeps daily for three days, and returns the last report.
-    async fn sweep_for_days(&self) -> SweepReport {
+    async fn sweep_for_days(&self) -> GarbageCollectionReport {
         for _ in 0..3 {
             self.catalog.sweep_garbage(&tenant()).await.unwrap();
             self.clock.advance(DAY);
@@ -149,7 +153,7 @@ impl Installation {
         let state = open(&self.bucket, &self.clock).load(&tenant()).await.unwrap();
         let mut rows = Vec::new();
         for meta in state.blocks.values() {
-            if self.bucket.head(&file(meta.ulid, "samples.parquet")).await.unwrap().is_some() {
+            if self.bucket.get_object_metadata(&file(meta.ulid, "samples.parquet")).await.unwrap().is_some() {
                 rows.extend(meta.log_ranges[0].from + 1..=meta.log_ranges[0].to);
             }
         }
@@ -222,7 +226,7 @@ async fn a_running_process_notices_within_a_minute_and_all_agree_afterwards() {
     // This flush extends the chain that was lost.
     old.flush().await;
     old.clock.advance(Duration::from_secs(60));
-    assert_eq!(other.load(&tenant()).await.unwrap().watermark(LOG), 7);
+    assert_eq!(other.load(&tenant()).await.unwrap().last_flushed_segment(LOG), 7);
     old.flush().await;
     assert_eq!(other.load(&tenant()).await.unwrap(), old.state().await);
     assert_eq!(old.rows().await, up_to(8));
@@ -240,7 +244,7 @@ async fn a_process_notices_a_lost_commit_although_its_cache_has_evicted_the_cata
     assert_eq!(old.catalog.cached_state(&tenant()), None);
     assert_eq!(old.lose("tenants/t/catalog/", |key| key.ends_with("003.json")).await.len(), 1);
     assert_eq!(old.rows().await, up_to(2), "a new process cannot notice the loss");
-    assert_eq!(old.state().await.watermark(LOG), 3);
+    assert_eq!(old.state().await.last_flushed_segment(LOG), 3);
     assert_eq!(old.rows().await, up_to(3));
 }
 
@@ -286,11 +290,18 @@ async fn what_cannot_be_judged_is_kept_and_named() {
     old.restart();
     old.state().await;
     let overlapping = old.upload(7, 20, &[]).await.ulid;
-    assert_eq!(old.sweep_for_days().await, SweepReport { kept: 4, ..SweepReport::default() });
+    assert_eq!(old.sweep_for_days().await, GarbageCollectionReport { kept: 4, ..GarbageCollectionReport::default() });
     let kept = old.catalog.verify(&tenant()).await.unwrap().kept;
-    assert!(matches!(kept[&live[0]], BlockKeepReason::Unreadable(_)), "{kept:?}");
+    assert!(matches!(kept[&live[0]], ReasonToKeepUnlistedBlock::Unreadable(_)), "{kept:?}");
     let others = [live[1], live[2], overlapping].map(|block| kept[&block].clone());
-    assert_eq!(others, [BlockKeepReason::Unexplained, BlockKeepReason::Incomplete, BlockKeepReason::PartlyHeld]);
+    assert_eq!(
+        others,
+        [
+            ReasonToKeepUnlistedBlock::Unexplained,
+            ReasonToKeepUnlistedBlock::Incomplete,
+            ReasonToKeepUnlistedBlock::PartlyHeld
+        ]
+    );
     assert_eq!(old.stored().await.len(), 5);
 }
 
@@ -368,7 +379,13 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
         let mut old = Installation::after_days(2).await;
         old.lose("tenants/t/catalog/", |_| true).await;
         old.restart();
-        old.faults.inject_for_keys(StorageOperation::Create, "", creates_that_succeed, 1000, StorageFault::Fail);
+        old.faults.inject_into_requests_for_matching_keys(
+            StorageOperation::Create,
+            "",
+            creates_that_succeed,
+            1000,
+            StorageFault::Fail,
+        );
         assert_eq!(old.state().await.blocks.len(), 2);
         assert!(old.catalog.sweep_garbage(&tenant()).await.is_err());
         old.faults.clear();
@@ -382,21 +399,21 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
 #[tokio::test]
 async fn empty_folders_are_no_blocks() {
     let folder = tempfile::tempdir().unwrap();
-    let bucket = Bucket::open_filesystem(folder.path(), "", BucketDeps::default()).unwrap();
+    let bucket = Bucket::open_filesystem(folder.path(), "", BucketClockAndMetricsRegistry::default()).unwrap();
     let old = Installation::new();
     let old = Installation { catalog: open(&bucket, &old.clock), bucket, ..old };
     let live = old.flush().await.ulid;
     std::fs::create_dir(folder.path().join(file(Ulid::from_parts(1, 1), ""))).unwrap();
     assert_eq!(old.bucket.list_folders("tenants/t/blocks/").await.unwrap().len(), 2);
-    assert_eq!(old.sweep_for_days().await, SweepReport::default());
+    assert_eq!(old.sweep_for_days().await, GarbageCollectionReport::default());
     assert_eq!((old.state().await.version, old.stored().await), (1, [live].into()));
 }
 
 #[tokio::test]
 async fn a_repair_says_that_marks_were_lost() {
     let mut installation = Installation::after_days(2).await;
-    let mark = installation.catalog.new_open_log_mark(LOG);
-    installation.commit(Commit::for_open_log_marks(std::slice::from_ref(&mark), &[])).await;
+    let mark = installation.catalog.new_unflushed_log_marker(LOG);
+    installation.commit(Commit::for_unflushed_log_markers(std::slice::from_ref(&mark), &[])).await;
     for _ in 0..4 {
         installation.flush().await;
     }
@@ -415,7 +432,7 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
         let installation = Installation::new();
         installation.flush().await;
         let [lost, kept] = ["lost/1", "kept/1"]
-            .map(|log| Commit::for_open_log_marks(&[installation.catalog.new_open_log_mark(log)], &[]));
+            .map(|log| Commit::for_unflushed_log_markers(&[installation.catalog.new_unflushed_log_marker(log)], &[]));
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);
@@ -456,7 +473,7 @@ async fn the_sources_of_a_merge_return_if_another_block_repeats_a_part_of_it() {
     let covered = BTreeMap::from([(LOG.to_owned(), (2, 3))]);
     installation.commit(Commit { add, covered, ..Commit::default() }).await;
     installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json") || key.contains("checkpoints")).await;
-    let (_, state) = installation.catalog.rebuild(&tenant()).await.unwrap();
+    let (_, state) = installation.catalog.rebuild_from_stored_blocks(&tenant()).await.unwrap();
     assert_eq!((installation.rows().await, &state.lost), (up_to(3), &Vec::new()));
     assert!(state.blocks.contains_key(&sources[0].ulid) && !state.blocks.contains_key(&merged.ulid));
 }

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 /// Controls the disk failures that tests inject into a write-ahead log. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct FileFaults {
+pub struct InjectedLogFileFaults {
     plan: Arc<Mutex<Plan>>,
 }
 
@@ -17,14 +17,14 @@ struct Plan {
     full: bool,
 }
 
-impl FileFaults {
+impl InjectedLogFileFaults {
     /// Makes the next `times` syncs fail.
-    pub fn fail_syncs(&self, times: usize) {
+    pub fn fail_next_file_syncs(&self, times: usize) {
         self.plan.lock().syncs = times;
     }
 
     /// Sets whether writes fail because the disk is full.
-    pub fn set_full(&self, is_full: bool) {
+    pub fn set_disk_full(&self, is_full: bool) {
         self.plan.lock().full = is_full;
     }
 

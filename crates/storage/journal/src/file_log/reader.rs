@@ -13,9 +13,9 @@ use futures::{StreamExt, stream};
 use ulid::Ulid;
 
 use super::{Shared, blocking, folder};
-use crate::log::{LogId, OldLog, SegmentStream};
+use crate::log::{LogId, ReplayableLog, SegmentStream};
 use crate::segment::{self, MAGIC};
-use crate::{JournalError, Segment, SegmentError};
+use crate::{JournalError, LogSegmentDecodeError, WriteAheadLogSegment};
 
 /// A section of a log file: a valid segment or a stretch of invalid bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl OldFileLog {
 }
 
 #[async_trait]
-impl OldLog for OldFileLog {
+impl ReplayableLog for OldFileLog {
     async fn seal(&self) -> Result<u64, JournalError> {
         let shared = Arc::clone(&self.shared);
         let id = self.id.clone();
@@ -152,7 +152,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
             newest = false;
             continue;
         };
-        if Segment::is_tombstone(&bytes[offset..]) {
+        if WriteAheadLogSegment::is_end_of_log_marker(&bytes[offset..]) {
             return Ok(seq - 1);
         }
         let sealed = end_log(shared, id, &path, &bytes, scan.end, seq, newest);
@@ -183,7 +183,7 @@ fn end_log(
     if is_torn(&bytes[end..]) {
         report_torn_tail(shared, id, path, end, newest)?;
     }
-    end_file(path, end as u64, &Segment::encode_tombstone(&id.ingester, id.epoch, seq + 1))
+    end_file(path, end as u64, &WriteAheadLogSegment::encode_end_of_log_marker(&id.ingester, id.epoch, seq + 1))
 }
 
 /// Reports the invalid bytes at the end of a file, before they are truncated. In the newest file, they can be an unfinished write. Older
@@ -241,7 +241,7 @@ struct OpenFile {
 }
 
 impl Reader {
-    async fn next(&mut self) -> Option<Result<Segment, JournalError>> {
+    async fn next(&mut self) -> Option<Result<WriteAheadLogSegment, JournalError>> {
         loop {
             let Some(open) = &mut self.open else {
                 let (_, path) = self.files.pop_front()?;
@@ -278,15 +278,15 @@ impl Reader {
 
     /// Turns one scanned section of a log file into the next result of the stream. If segments are missing before it, returns that error
     /// first and keeps the section for the next call.
-    fn visit(&mut self, item: Item) -> Option<Result<Segment, JournalError>> {
+    fn visit(&mut self, item: Item) -> Option<Result<WriteAheadLogSegment, JournalError>> {
         let open = self.open.as_mut()?;
         match item {
             Item::Broken { offset } => {
                 open.items.pop_front();
                 self.previous = None;
-                let error = segment::check(&open.bytes[offset..])
-                    .err()
-                    .unwrap_or(SegmentError::Malformed { what: "it belongs to another log, or is out of order" });
+                let error = segment::check(&open.bytes[offset..]).err().unwrap_or(LogSegmentDecodeError::Malformed {
+                    what: "it belongs to another log, or is out of order",
+                });
                 Some(Err(self.damage(offset, error.to_string())))
             }
             Item::Record { offset, seq, .. } if self.previous.is_some_and(|previous| previous + 1 != seq) => {
@@ -301,7 +301,7 @@ impl Reader {
                 if seq <= self.after {
                     return None;
                 }
-                match Segment::decode(&open.bytes[offset..offset + bytes]) {
+                match WriteAheadLogSegment::decode(&open.bytes[offset..offset + bytes]) {
                     Ok(segment) if segment.tombstone => None,
                     Ok(segment) => Some(Ok(segment)),
                     Err(error) => Some(Err(self.damage(offset, error.to_string()))),

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::{Shared, folder};
 use crate::log::{LogId, SegmentPutError};
-use crate::{JournalError, Segment};
+use crate::{JournalError, WriteAheadLogSegment};
 
 /// Space is preallocated in steps of up to this size, so that most syncs do not have to write the file's metadata.
 const ALLOCATE_STEP_BYTES: u64 = 8 << 20;
@@ -174,7 +174,7 @@ impl Writer {
     }
 
     fn close(&mut self, seq: u64) -> Result<(), JournalError> {
-        let tombstone = Segment::encode_tombstone(&self.id.ingester, self.id.epoch, seq);
+        let tombstone = WriteAheadLogSegment::encode_end_of_log_marker(&self.id.ingester, self.id.epoch, seq);
         self.put(seq, &tombstone)?;
         if let Some(open) = &self.file {
             let cut = open.file.set_len(open.end).and_then(|()| open.file.sync_all());

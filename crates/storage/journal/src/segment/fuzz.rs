@@ -22,7 +22,7 @@ fn corpus_entries() -> Vec<Vec<JournalEntry>> {
 fn segments() -> Vec<Vec<u8>> {
     let pack = |entries: Vec<JournalEntry>| PackedBody::pack("ingester-1", &entries).finish(EPOCH, 9).to_vec();
     let mut corpus: Vec<Vec<u8>> = corpus_entries().into_iter().map(pack).collect();
-    corpus.push(Segment::encode_tombstone("ingester-1", EPOCH, 3).to_vec());
+    corpus.push(WriteAheadLogSegment::encode_end_of_log_marker("ingester-1", EPOCH, 3).to_vec());
     corpus
 }
 
@@ -41,24 +41,25 @@ fn repair_checksums(bytes: &mut [u8]) {
 }
 
 /// Checks that a decoded segment survives being encoded and decoded again.
-fn check_read(segment: Segment) {
-    let Segment { epoch, seq, ingester, tombstone, entries } = segment;
+fn check_read(segment: WriteAheadLogSegment) {
+    let WriteAheadLogSegment { epoch, seq, ingester, tombstone, entries } = segment;
     let again = if tombstone {
-        Segment::encode_tombstone(&ingester, epoch, seq)
+        WriteAheadLogSegment::encode_end_of_log_marker(&ingester, epoch, seq)
     } else {
         PackedBody::pack(&ingester, &entries).finish(epoch, seq)
     };
-    let again = Segment::decode(&again).unwrap();
+    let again = WriteAheadLogSegment::decode(&again).unwrap();
     assert_eq!((again.epoch, again.seq, again.ingester, again.tombstone), (epoch, seq, ingester, tombstone));
     assert_eq!(again.entries, entries);
 }
 
 #[test]
 fn fuzz_segment() {
-    let good: Vec<Segment> = segments().iter().map(|bytes| Segment::decode(bytes).unwrap()).collect();
+    let good: Vec<WriteAheadLogSegment> =
+        segments().iter().map(|bytes| WriteAheadLogSegment::decode(bytes).unwrap()).collect();
     fuzz::fuzz_with_mutations("segment", &segments(), |bytes| {
-        let is_tombstone = Segment::is_tombstone(bytes);
-        if let Ok(segment) = Segment::decode(bytes) {
+        let is_tombstone = WriteAheadLogSegment::is_end_of_log_marker(bytes);
+        if let Ok(segment) = WriteAheadLogSegment::decode(bytes) {
             // The checksums match, so this must be one of the original segments, possibly followed by other bytes.
             assert!(good.contains(&segment));
             assert_eq!(segment.tombstone, is_tombstone);
@@ -71,7 +72,7 @@ fn fuzz_segment_with_checksums() {
     fuzz::fuzz_with_mutations("segment with checksums", &segments(), |bytes| {
         let mut bytes = bytes.to_vec();
         repair_checksums(&mut bytes);
-        if let Ok(segment) = Segment::decode(&bytes) {
+        if let Ok(segment) = WriteAheadLogSegment::decode(&bytes) {
             check_read(segment);
         }
     });
@@ -89,6 +90,6 @@ fn fuzz_segment_body() {
         let Ok((ingester, entries)) = (Body { bytes: Bytes::copy_from_slice(bytes) }).parse() else { return };
         let read: usize = entries.iter().flat_map(|entry| &entry.frames).map(Bytes::len).sum();
         assert!(read + ingester.len() <= bytes.len(), "frames are slices of the body, none twice");
-        check_read(Segment { epoch: EPOCH, seq: 1, ingester, tombstone: false, entries });
+        check_read(WriteAheadLogSegment { epoch: EPOCH, seq: 1, ingester, tombstone: false, entries });
     });
 }

@@ -35,25 +35,25 @@ const ATTEMPTS_MAX: usize = 8;
 /// Each writer first stores its bytes in a temporary object. In the methods, `name` is the key to create, and `holder` is the key of a
 /// writer's temporary object.
 #[async_trait]
-pub trait CreateArbiter: fmt::Debug + Send + Sync {
+pub trait PutIfAbsentArbiter: fmt::Debug + Send + Sync {
     /// Grants the right to create the key `name` to the writer whose temporary object is `holder`, unless another writer has that right
     /// already. Returns the key of the winner's temporary object. After an error, the right may or may not have been granted.
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError>;
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError>;
 
     /// Withdraws the right to create the key `name`, if it belongs to the writer whose temporary object is `holder`.
-    async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError>;
+    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError>;
 
     /// Lists every key that a writer currently has the right to create. Each is paired with the key of that writer's temporary object.
-    async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError>;
+    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError>;
 }
 
 /// An error of the external service that decides between concurrent writers of an object.
-pub type ArbiterError = Box<dyn Error + Send + Sync>;
+pub type PutIfAbsentArbiterError = Box<dyn Error + Send + Sync>;
 
 impl Bucket {
     pub(crate) async fn create_by_arbiter(
         &self,
-        arbiter: &dyn CreateArbiter,
+        arbiter: &dyn PutIfAbsentArbiter,
         key: &str,
         bytes: Bytes,
     ) -> Result<PutOutcome, StorageError> {
@@ -89,7 +89,7 @@ impl Bucket {
     /// Returns false if the object does not appear, for example because the winner has crashed.
     async fn wait_for_object(&self, key: &str) -> Result<bool, StorageError> {
         for pause in POLL_PAUSES_MS {
-            if self.head(key).await?.is_some() {
+            if self.get_object_metadata(key).await?.is_some() {
                 return Ok(true);
             }
             self.sleep(Duration::from_millis(pause)).await;
@@ -100,7 +100,7 @@ impl Bucket {
     /// Creates the object `key`, unless it exists already. It is copied from `holder`, the temporary object with the winning writer's
     /// bytes. Returns `None` if that temporary object has been deleted.
     async fn complete(&self, key: &str, holder: &str) -> Result<Option<PutOutcome>, StorageError> {
-        if self.head(key).await?.is_some() {
+        if self.get_object_metadata(key).await?.is_some() {
             return Ok(Some(PutOutcome::AlreadyExists));
         }
         match self.copy(holder, key).await {
@@ -117,7 +117,7 @@ impl Bucket {
 
     /// Cleans up once the object `key` exists. It tells the arbiter to forget which writer won the key, and deletes that writer's temporary
     /// object `holder`. If this fails, [`clean_up_unfinished_creates`](Self::clean_up_unfinished_creates) does it later.
-    async fn release_and_clean_up(&self, arbiter: &dyn CreateArbiter, key: &str, holder: &str) {
+    async fn release_and_clean_up(&self, arbiter: &dyn PutIfAbsentArbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
             Ok(()) => self.delete_staged(holder).await,
             Err(error) => tracing::debug!(
@@ -157,7 +157,7 @@ impl Bucket {
         let mut names = 0;
         let mut objects = 0;
         for (key, holder) in bindings {
-            if self.head(&key).await?.is_some() {
+            if self.get_object_metadata(&key).await?.is_some() {
                 self.release_and_clean_up(&*arbiter, &key, &holder).await;
                 names += 1;
             }
@@ -174,6 +174,6 @@ impl Bucket {
     }
 }
 
-fn undecided(key: &str, source: ArbiterError) -> StorageError {
+fn undecided(key: &str, source: PutIfAbsentArbiterError) -> StorageError {
     StorageError::Undecided { key: key.to_owned(), source }
 }

@@ -29,7 +29,7 @@ impl Bucket {
             if let Some(outcome) = outcome {
                 return Ok(outcome);
             }
-            if self.head(key).await?.is_some() {
+            if self.get_object_metadata(key).await?.is_some() {
                 return Ok(PutOutcome::AlreadyExists);
             }
             conflicts += 1;
@@ -65,16 +65,17 @@ mod tests {
 
     use super::*;
     use crate::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-    use crate::{BucketDeps, RetryPolicy};
+    use crate::{BucketClockAndMetricsRegistry, RetryPolicy};
 
     #[tokio::test(start_paused = true)]
     async fn a_conflict_counts_only_if_the_object_exists() {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::default(), BucketDeps::default());
-        faults.inject_next(StorageOperation::Create, 7, StorageFault::Conflict);
+        let bucket =
+            Bucket::from_store(Arc::new(store), RetryPolicy::default(), BucketClockAndMetricsRegistry::default());
+        faults.inject_into_next_requests(StorageOperation::Create, 7, StorageFault::Conflict);
         assert_eq!(bucket.put_if_absent("a", "first".into()).await.unwrap(), PutOutcome::Created);
-        faults.inject_next(StorageOperation::Create, usize::MAX, StorageFault::Conflict);
+        faults.inject_into_next_requests(StorageOperation::Create, usize::MAX, StorageFault::Conflict);
         assert_eq!(bucket.put_if_absent("a", "second".into()).await.unwrap(), PutOutcome::AlreadyExists);
         assert_eq!(bucket.get("a").await.unwrap(), "first");
         let error = format_error_chain(&bucket.put_if_absent("b", "never".into()).await.unwrap_err());

@@ -1,9 +1,9 @@
 //! A local disk cache in front of the bucket. It keeps pages of immutable objects between reads and across restarts.
 //!
 //! The cache only saves requests. If it is full, slow, unwritable or modified by another program, reads fall back to the bucket. Callers
-//! must verify the bytes that they get, and call [`Bucket::forget_cached`] if they are wrong.
+//! must verify the bytes that they get, and call [`Bucket::evict_from_local_cache_if_enabled`] if they are wrong.
 //!
-//! Pages are evicted when space is needed, the least recently used first. They also expire [`LocalCacheConfig::age_max`] after they were
+//! Pages are evicted when space is needed, the least recently used first. They also expire [`ObjectDiskCacheConfig::age_max`] after they were
 //! fetched, which limits how long data that was deleted from the bucket stays here.
 
 use std::fs::{self, File};
@@ -37,7 +37,7 @@ const LAST_FOLDER: u8 = u8::MAX;
 
 /// The location and limits of the local cache.
 #[derive(Clone, Debug)]
-pub struct LocalCacheConfig {
+pub struct ObjectDiskCacheConfig {
     /// The cache folder, which is created if necessary. Only one process can use it.
     pub dir: PathBuf,
     /// Maximum total size of the pages.
@@ -62,7 +62,7 @@ struct Page {
 
 /// A cache of pages of immutable objects on a local disk. It is cheap to clone.
 #[derive(Clone)]
-pub struct LocalCache {
+pub struct ObjectDiskCache {
     inner: Arc<Inner>,
 }
 
@@ -76,16 +76,16 @@ struct Inner {
     _lock: File,
 }
 
-impl std::fmt::Debug for LocalCache {
+impl std::fmt::Debug for ObjectDiskCache {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LocalCache").field("dir", &self.inner.dir).finish_non_exhaustive()
+        f.debug_struct("ObjectDiskCache").field("dir", &self.inner.dir).finish_non_exhaustive()
     }
 }
 
-impl LocalCache {
+impl ObjectDiskCache {
     /// Locks the cache folder, and reuses the cached data that an earlier process left in it. Fails if the folder cannot be created or
     /// another process has locked it.
-    pub fn open(config: &LocalCacheConfig, clock: SharedClock, registry: &Registry) -> io::Result<Self> {
+    pub fn open(config: &ObjectDiskCacheConfig, clock: SharedClock, registry: &Registry) -> io::Result<Self> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&config.dir)?;
         let lock = File::create(config.dir.join(LOCK_FILE))?;
         lock.try_lock().map_err(io::Error::from)?;
@@ -325,7 +325,7 @@ mod tests {
     use flamelake_testkit::FakeClock;
 
     use super::*;
-    use crate::bucket::BucketDeps;
+    use crate::bucket::BucketClockAndMetricsRegistry;
     use crate::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
     use crate::retry::RetryPolicy;
 
@@ -345,7 +345,11 @@ mod tests {
         async fn new() -> Self {
             let faults = StorageFaults::default();
             let store = FaultyStore::new(Arc::new(object_store::memory::InMemory::new()), faults.clone());
-            let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDeps::default());
+            let bucket = Bucket::from_store(
+                Arc::new(store),
+                RetryPolicy::single_attempt(),
+                BucketClockAndMetricsRegistry::default(),
+            );
             let content: Bytes = (0..2 * PAGE_BYTES + 10).map(|at| (at % 251) as u8).collect::<Vec<_>>().into();
             bucket.put(KEY, content.clone()).await.unwrap();
             let folder = tempfile::tempdir().unwrap();
@@ -353,16 +357,16 @@ mod tests {
             Self { folder, faults, clock, bucket, content }
         }
 
-        fn open(&self, bytes_max: u64) -> io::Result<LocalCache> {
-            let config = LocalCacheConfig { dir: self.folder.path().join("cache"), bytes_max, age_max: HOUR };
-            LocalCache::open(&config, self.clock.to_shared_clock(), &Registry::new())
+        fn open(&self, bytes_max: u64) -> io::Result<ObjectDiskCache> {
+            let config = ObjectDiskCacheConfig { dir: self.folder.path().join("cache"), bytes_max, age_max: HOUR };
+            ObjectDiskCache::open(&config, self.clock.to_shared_clock(), &Registry::new())
         }
 
         /// Reads through the cache, and returns whether the bucket was needed.
-        async fn needs_bucket(&self, cache: &LocalCache, range: Range<u64>) -> bool {
+        async fn needs_bucket(&self, cache: &ObjectDiskCache, range: Range<u64>) -> bool {
             let expected = self.content.slice(range.start as usize..range.end as usize);
             let bucket = self.bucket.clone().with_local_cache(cache.clone());
-            self.faults.inject_for_keys(StorageOperation::Get, KEY, 0, 1000, StorageFault::Fail);
+            self.faults.inject_into_requests_for_matching_keys(StorageOperation::Get, KEY, 0, 1000, StorageFault::Fail);
             let size = self.content.len() as u64;
             let without = bucket.get_immutable_ranges(KEY, size, std::slice::from_ref(&range)).await;
             self.faults.clear();
@@ -433,9 +437,9 @@ mod tests {
         assert_eq!(world.files().len(), 1, "what is no page is removed");
         // If a page has the right length but wrong content, the reader notices and has it evicted.
         let bucket = world.bucket.clone().with_local_cache(cache.clone());
-        assert!(bucket.forget_cached(KEY, world.content.len() as u64).await);
+        assert!(bucket.evict_from_local_cache_if_enabled(KEY, world.content.len() as u64).await);
         assert!(world.files().is_empty());
-        assert!(!world.bucket.forget_cached(KEY, 1).await);
+        assert!(!world.bucket.evict_from_local_cache_if_enabled(KEY, 1).await);
     }
 
     #[tokio::test]

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use flamelake_config::FromText;
+use flamelake_config::ConfigValueType;
 
 use super::{Plan, StorageFault, StorageFaults, StorageOperation, When};
 

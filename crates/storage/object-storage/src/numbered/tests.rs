@@ -4,8 +4,8 @@ use flamelake_runtime::clock::SystemClock;
 
 use super::*;
 
-fn words() -> (NumberedDocument<Content>, TenantId) {
-    let words = NumberedDocument::new(Bucket::in_memory(), SystemClock::shared(), "words", "words");
+fn words() -> (VersionedTenantDocument<Content>, TenantId) {
+    let words = VersionedTenantDocument::new(Bucket::in_memory(), SystemClock::shared(), "words", "words");
     (words, TenantId::parse("a").unwrap())
 }
 
@@ -14,7 +14,7 @@ struct Content {
     words: Vec<String>,
 }
 
-async fn add(words: &NumberedDocument<Content>, tenant: &TenantId, word: &str) {
+async fn add(words: &VersionedTenantDocument<Content>, tenant: &TenantId, word: &str) {
     let change = |content: &mut Content| {
         content.words.push(word.to_owned());
         Ok(())
@@ -22,7 +22,7 @@ async fn add(words: &NumberedDocument<Content>, tenant: &TenantId, word: &str) {
     words.edit_in_place(tenant, change).await.unwrap();
 }
 
-async fn read(words: &NumberedDocument<Content>, tenant: &TenantId) -> (u64, String) {
+async fn read(words: &VersionedTenantDocument<Content>, tenant: &TenantId) -> (u64, String) {
     words.read_newest(tenant).await.unwrap().map(|(place, content)| (place.number, content.words.concat())).unwrap()
 }
 

@@ -10,14 +10,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_config::Secret;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
-use flamelake_object_storage::suite::{self, OverwritingStore};
+use flamelake_object_storage::suite::{self, StoreWithoutConditionalCreate};
 use flamelake_object_storage::{
-    ArbiterError, Bucket, BucketDeps, CreateArbiter, PutOutcome, RetryPolicy, S3Config, StorageConfig,
+    Bucket, BucketClockAndMetricsRegistry, PutIfAbsentArbiter, PutIfAbsentArbiterError, PutOutcome, RetryPolicy,
+    S3Config, StorageConfig,
 };
-use flamelake_ring::{EtcdConfig, EtcdNameRegistry, RingConfig};
+use flamelake_ring::{EtcdConfig, EtcdNameClaimRegistry, RingConfig};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::EtcdProcess;
-use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
+use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
 use flamelake_testkit::s3_without_create::S3ProxyWithoutConditionalCreate;
 use futures::future::join_all;
 use parking_lot::Mutex;
@@ -29,12 +30,12 @@ const NAME: &str = "log/a/1";
 struct MemoryArbiter(Mutex<BTreeMap<String, String>>);
 
 #[async_trait]
-impl CreateArbiter for MemoryArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
+impl PutIfAbsentArbiter for MemoryArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
         Ok(self.0.lock().entry(name.to_owned()).or_insert_with(|| holder.to_owned()).clone())
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError> {
+    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
         let mut names = self.0.lock();
         if names.get(name).is_some_and(|bound| bound == holder) {
             names.remove(name);
@@ -42,7 +43,7 @@ impl CreateArbiter for MemoryArbiter {
         Ok(())
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError> {
+    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
         Ok(self.0.lock().iter().map(|(name, holder)| (name.clone(), holder.clone())).collect())
     }
 }
@@ -84,16 +85,16 @@ impl StallingArbiter {
 }
 
 #[async_trait]
-impl CreateArbiter for StallingArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
+impl PutIfAbsentArbiter for StallingArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
         self.around(self.names.bind(name, holder)).await
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError> {
+    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
         self.around(self.names.release(name, holder)).await
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError> {
+    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
         self.names.bindings().await
     }
 }
@@ -101,7 +102,7 @@ impl CreateArbiter for StallingArbiter {
 /// One store and one arbiter, shared by simulated processes.
 #[derive(Default)]
 struct World {
-    store: Arc<OverwritingStore>,
+    store: Arc<StoreWithoutConditionalCreate>,
     names: Arc<MemoryArbiter>,
 }
 
@@ -118,7 +119,8 @@ impl World {
         };
         let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1_000_000), ..RetryPolicy::single_attempt() };
         let names = StallingArbiter { names: Arc::clone(&self.names), stall, calls: AtomicUsize::new(0), pause };
-        Bucket::from_store(store, policy, BucketDeps::default()).with_arbiter(Arc::new(names))
+        Bucket::from_store(store, policy, BucketClockAndMetricsRegistry::default())
+            .with_put_if_absent_arbiter(Arc::new(names))
     }
 
     /// Returns the outcome of a put-if-absent, or `None` if the process crashed during it.
@@ -155,10 +157,10 @@ fn won(outcome: Option<PutOutcome>) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn memory_passes_the_suite_by_an_arbiter_and_is_refused_without() {
-    let store = Arc::new(OverwritingStore::default());
-    let bucket = Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDeps::default());
+    let store = Arc::new(StoreWithoutConditionalCreate::default());
+    let bucket = Bucket::from_store(store, RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
     assert!(bucket.probe_put_if_absent().await.unwrap_err().to_string().contains("set log.arbiter: etcd"));
-    suite::run_conformance_suite(&bucket.with_arbiter(Arc::new(MemoryArbiter::default()))).await;
+    suite::run_conformance_suite(&bucket.with_put_if_absent_arbiter(Arc::new(MemoryArbiter::default()))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -220,41 +222,41 @@ async fn a_name_bound_to_bytes_that_are_gone_is_free() {
 
 /// The etcd arbiter, as the server uses it.
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNameRegistry);
+struct EtcdArbiter(EtcdNameClaimRegistry);
 
 #[async_trait]
-impl CreateArbiter for EtcdArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, ArbiterError> {
-        Ok(self.0.claim_name(name, holder).await?)
+impl PutIfAbsentArbiter for EtcdArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
+        Ok(self.0.claim_name_and_return_winner(name, holder).await?)
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), ArbiterError> {
-        Ok(self.0.release(name, holder).await?)
+    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
+        Ok(self.0.release_name(name, holder).await?)
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, ArbiterError> {
-        Ok(self.0.list().await?)
+    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
+        Ok(self.0.list_names_and_claimants().await?)
     }
 }
 
-fn names(etcd: &EtcdProcess) -> Arc<dyn CreateArbiter> {
+fn names(etcd: &EtcdProcess) -> Arc<dyn PutIfAbsentArbiter> {
     let etcd = EtcdConfig { endpoints: vec![etcd.endpoint()], ..EtcdConfig::default() };
     let config = RingConfig { etcd, ..RingConfig::default() };
-    Arc::new(EtcdArbiter(EtcdNameRegistry::new(&config, SystemClock::shared()).unwrap()))
+    Arc::new(EtcdArbiter(EtcdNameClaimRegistry::new(&config, SystemClock::shared()).unwrap()))
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {
     let s3 = S3Config {
         endpoint: endpoint.to_owned(),
-        bucket_name: BUCKET.to_owned(),
-        access_key_id: ACCESS_KEY.to_owned(),
-        secret_access_key: Secret::new(SECRET_KEY),
+        bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
+        access_key_id: TEST_S3_ACCESS_KEY.to_owned(),
+        secret_access_key: Secret::new(TEST_S3_SECRET_KEY),
         insecure: true,
         force_path_style: true,
         ..S3Config::default()
     };
     let config = StorageConfig { backend: "s3".into(), prefix: prefix.to_owned(), s3, ..StorageConfig::default() };
-    Bucket::open(&config, BucketDeps::default()).unwrap()
+    Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -265,10 +267,11 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
     let proxy = S3ProxyWithoutConditionalCreate::start_in_front_of(&s3.endpoint()).unwrap();
     let refused = bucket(proxy.endpoint(), "").probe_put_if_absent().await.unwrap_err().to_string();
     assert!(refused.contains("more than one create") && refused.contains("set log.arbiter: etcd"), "{refused}");
-    suite::run_conformance_suite(&bucket(proxy.endpoint(), "deep").with_arbiter(names(&etcd))).await;
+    suite::run_conformance_suite(&bucket(proxy.endpoint(), "deep").with_put_if_absent_arbiter(names(&etcd))).await;
 
     // Use separate clients, as separate processes would.
-    let processes: Vec<Bucket> = (0..6).map(|_| bucket(proxy.endpoint(), "race").with_arbiter(names(&etcd))).collect();
+    let processes: Vec<Bucket> =
+        (0..6).map(|_| bucket(proxy.endpoint(), "race").with_put_if_absent_arbiter(names(&etcd))).collect();
     for round in 0..10 {
         let name = format!("{round}");
         let creates = processes.iter().enumerate().map(|(writer, bucket)| {

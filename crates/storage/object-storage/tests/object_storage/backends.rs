@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, PutOutcome, RetryPolicy, StorageConfig, StorageError, suite};
+use flamelake_object_storage::{
+    Bucket, BucketClockAndMetricsRegistry, PutOutcome, RetryPolicy, StorageConfig, StorageError, suite,
+};
 use object_store::memory::InMemory;
 
 #[tokio::test]
@@ -17,7 +19,10 @@ async fn memory_passes_the_suite() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_passes_the_suite() {
     let dir = tempfile::tempdir().unwrap();
-    suite::run_conformance_suite(&Bucket::open_filesystem(dir.path(), "", BucketDeps::default()).unwrap()).await;
+    suite::run_conformance_suite(
+        &Bucket::open_filesystem(dir.path(), "", BucketClockAndMetricsRegistry::default()).unwrap(),
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -25,7 +30,7 @@ async fn a_prefix_is_invisible() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = StorageConfig { prefix: "/deep/er/".to_owned(), ..StorageConfig::default() };
     config.filesystem.dir = dir.path().join("new").display().to_string();
-    let bucket = Bucket::open(&config, BucketDeps::default()).unwrap();
+    let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap();
     suite::run_conformance_suite(&bucket).await;
     assert!(dir.path().join("new/deep/er/a/one").exists());
 }
@@ -33,7 +38,7 @@ async fn a_prefix_is_invisible() {
 fn faulty(policy: RetryPolicy) -> (Bucket, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (Bucket::from_store(Arc::new(store), policy, BucketDeps::default()), faults)
+    (Bucket::from_store(Arc::new(store), policy, BucketClockAndMetricsRegistry::default()), faults)
 }
 
 fn quick(attempts_max: u32) -> RetryPolicy {
@@ -50,9 +55,9 @@ fn quick(attempts_max: u32) -> RetryPolicy {
 #[tokio::test]
 async fn transient_faults_are_retried_and_bounded() {
     let (bucket, faults) = faulty(quick(3));
-    faults.inject_next(StorageOperation::Put, 2, StorageFault::Fail);
+    faults.inject_into_next_requests(StorageOperation::Put, 2, StorageFault::Fail);
     bucket.put("a", Bytes::from_static(b"x")).await.unwrap();
-    faults.inject_next(StorageOperation::Get, 3, StorageFault::Fail);
+    faults.inject_into_next_requests(StorageOperation::Get, 3, StorageFault::Fail);
     let error = bucket.get("a").await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::Unavailable);
     assert_eq!(bucket.get("a").await.unwrap(), "x");
@@ -61,7 +66,7 @@ async fn transient_faults_are_retried_and_bounded() {
 #[tokio::test]
 async fn a_lost_answer_shows_as_already_exists() {
     let (bucket, faults) = faulty(quick(3));
-    faults.inject_next(StorageOperation::Create, 1, StorageFault::LoseAnswer);
+    faults.inject_into_next_requests(StorageOperation::Create, 1, StorageFault::LoseAnswer);
     assert_eq!(bucket.put_if_absent("a", Bytes::from_static(b"x")).await.unwrap(), PutOutcome::AlreadyExists);
     assert_eq!(bucket.get("a").await.unwrap(), "x");
 }
@@ -69,14 +74,14 @@ async fn a_lost_answer_shows_as_already_exists() {
 #[tokio::test]
 async fn a_hanging_store_times_out() {
     let (bucket, faults) = faulty(quick(1));
-    faults.inject_next(StorageOperation::Get, 1, StorageFault::Hang);
+    faults.inject_into_next_requests(StorageOperation::Get, 1, StorageFault::Hang);
     assert!(matches!(bucket.get("a").await, Err(StorageError::TimedOut { operation: "get", .. })));
 }
 
 #[tokio::test]
 async fn a_full_disk_is_said_so_and_not_retried() {
     let (bucket, faults) = faulty(quick(3));
-    faults.inject_next(StorageOperation::Create, 1, StorageFault::OutOfSpace);
+    faults.inject_into_next_requests(StorageOperation::Create, 1, StorageFault::OutOfSpace);
     let error = bucket.put_if_absent("a", Bytes::new()).await.unwrap_err();
     assert!(matches!(error, StorageError::OutOfSpace { .. }));
     assert_eq!(error.code(), ErrorCode::ResourceExhausted);
@@ -84,7 +89,11 @@ async fn a_full_disk_is_said_so_and_not_retried() {
 
 #[tokio::test]
 async fn a_store_that_overwrites_is_refused_with_a_remedy() {
-    let bucket = Bucket::from_store(Arc::new(suite::OverwritingStore::default()), quick(1), BucketDeps::default());
+    let bucket = Bucket::from_store(
+        Arc::new(suite::StoreWithoutConditionalCreate::default()),
+        quick(1),
+        BucketClockAndMetricsRegistry::default(),
+    );
     let error = bucket.probe_put_if_absent().await.unwrap_err();
     assert!(
         error.to_string().contains("Use a store with atomic conditional creates")
@@ -98,7 +107,13 @@ async fn a_store_that_overwrites_is_refused_with_a_remedy() {
 async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
     let (bucket, faults) = faulty(RetryPolicy::single_attempt());
     bucket.put("large", vec![0; 64 << 20].into()).await.unwrap();
-    faults.inject_for_keys(StorageOperation::Get, "", 0, 1_000, StorageFault::Delay(Duration::from_millis(30)));
+    faults.inject_into_requests_for_matching_keys(
+        StorageOperation::Get,
+        "",
+        0,
+        1_000,
+        StorageFault::Delay(Duration::from_millis(30)),
+    );
     let ranges: Vec<_> = (0..64).map(|mib| mib << 20..(mib << 20) + 1).collect();
     let rounds = async || {
         let started = tokio::time::Instant::now();
@@ -115,7 +130,9 @@ fn small_gaps_count_as_transferred_except_on_a_disk() {
     let ranges = [0..10, 90..100, 9_000_000..9_000_005];
     assert_eq!(Bucket::in_memory().bytes_fetched_for_ranges(&ranges), 105);
     assert_eq!(
-        Bucket::open_filesystem(dir.path(), "", BucketDeps::default()).unwrap().bytes_fetched_for_ranges(&ranges),
+        Bucket::open_filesystem(dir.path(), "", BucketClockAndMetricsRegistry::default())
+            .unwrap()
+            .bytes_fetched_for_ranges(&ranges),
         25
     );
 }

@@ -2,22 +2,22 @@
 
 use bytes::Bytes;
 use flamelake_config::Secret;
-use flamelake_object_storage::{Bucket, BucketDeps, PutOutcome, S3Config, StorageConfig, suite};
-use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, PutOutcome, S3Config, StorageConfig, suite};
+use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
 use futures::future::join_all;
 
 fn bucket(server: &S3Server, prefix: &str) -> Bucket {
     let s3 = S3Config {
         endpoint: server.endpoint(),
-        bucket_name: BUCKET.to_owned(),
-        access_key_id: ACCESS_KEY.to_owned(),
-        secret_access_key: Secret::new(SECRET_KEY),
+        bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
+        access_key_id: TEST_S3_ACCESS_KEY.to_owned(),
+        secret_access_key: Secret::new(TEST_S3_SECRET_KEY),
         insecure: true,
         force_path_style: true,
         ..S3Config::default()
     };
     let config = StorageConfig { backend: "s3".into(), prefix: prefix.to_owned(), s3, ..StorageConfig::default() };
-    Bucket::open(&config, BucketDeps::default()).unwrap()
+    Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,11 +2,11 @@
 //! the setting.
 
 use bytes::Bytes;
-use flamelake_config::{ConfiguredValues, Flags, Secret, Section as _};
-use flamelake_object_storage::{Bucket, BucketDeps, S3Config, StorageConfig, StorageError, suite};
+use flamelake_config::{CommandLineFlags, ConfigSection as _, ConfiguredValues, Secret};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, S3Config, StorageConfig, StorageError, suite};
 use flamelake_runtime::format_error_chain;
 use flamelake_testkit::certificates::TestCertificateAuthority;
-use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
+use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
 use flamelake_testkit::stores::{ObjectStoreKind, TestObjectStore};
 use futures::future::try_join_all;
 
@@ -14,8 +14,8 @@ use futures::future::try_join_all;
 fn open(store: &TestObjectStore, more: &[&str]) -> Bucket {
     let flags: Vec<String> = store.server_flags().chain(more.iter().copied()).map(|flag| format!("--{flag}")).collect();
     let mut values = ConfiguredValues::new(StorageConfig::keys());
-    values.add_flags(Flags::parse(&flags, &StorageConfig::keys()).unwrap()).unwrap();
-    Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketDeps::default()).unwrap()
+    values.add_flags(CommandLineFlags::parse(&flags, &StorageConfig::keys()).unwrap()).unwrap();
+    Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketClockAndMetricsRegistry::default()).unwrap()
 }
 
 /// Checks that the startup probe fails with one short line that contains `advice`, and contains `cause` exactly once.
@@ -37,7 +37,7 @@ async fn minio_passes_the_suite_and_names_wrong_settings() {
     let Some(store) = TestObjectStore::start("minio_passes_the_suite", ObjectStoreKind::Minio) else { return };
     let bucket = open(&store, &[]);
     suite::run_conformance_suite(&bucket).await;
-    assert!(!bucket.keeps_versions().await.unwrap());
+    assert!(!bucket.keeps_old_object_versions().await.unwrap());
     assert!(matches!(bucket.get("NoSuchBucket").await, Err(StorageError::NotFound { .. })), "a key is only a key");
 
     check_missing_bucket(open(&store, &["storage.s3.bucket-name=missing"]), "NoSuchBucket").await;
@@ -57,7 +57,7 @@ async fn minio_with_versioning_passes_the_suite() {
     };
     let bucket = open(&store, &["storage.prefix=below/a/prefix"]);
     suite::run_conformance_suite(&bucket).await;
-    assert!(bucket.keeps_versions().await.unwrap());
+    assert!(bucket.keeps_old_object_versions().await.unwrap());
 }
 
 /// AWS rejects uploads without a checksum if the bucket has Object Lock. MinIO accepts them, so the test reads back the
@@ -95,7 +95,7 @@ async fn azurite_passes_the_suite_and_names_wrong_settings() {
     let Some(store) = TestObjectStore::start("azurite_passes_the_suite", ObjectStoreKind::Azurite) else { return };
     let bucket = open(&store, &[]);
     suite::run_conformance_suite(&bucket).await;
-    assert!(!bucket.keeps_versions().await.unwrap());
+    assert!(!bucket.keeps_old_object_versions().await.unwrap());
 
     check_missing_bucket(open(&store, &["storage.azure.container-name=missing"]), "ContainerNotFound").await;
     let wrong_key = open(&store, &["storage.azure.account-key=d3Jvbmc="]);
@@ -124,13 +124,13 @@ async fn an_unknown_ca_and_a_store_that_is_down_are_named() {
     let Some(mut server) = S3Server::start_with_tls(who, folder.path(), &authority).unwrap() else { return };
     let s3 = S3Config {
         endpoint: server.endpoint(),
-        bucket_name: BUCKET.to_owned(),
-        access_key_id: ACCESS_KEY.to_owned(),
-        secret_access_key: Secret::new(SECRET_KEY),
+        bucket_name: TEST_S3_BUCKET_NAME.to_owned(),
+        access_key_id: TEST_S3_ACCESS_KEY.to_owned(),
+        secret_access_key: Secret::new(TEST_S3_SECRET_KEY),
         ..S3Config::default()
     };
     let config = StorageConfig { backend: "s3".into(), attempts_max: 1, s3, ..StorageConfig::default() };
-    let bucket = Bucket::open(&config, BucketDeps::default()).unwrap();
+    let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap();
     check_refused(bucket.clone(), "storage.s3.tls-ca-path", "UnknownIssuer").await;
     server.kill();
     check_refused(bucket, "that the service is running", "Connection refused").await;

@@ -2,16 +2,16 @@
 //! group).
 
 use flamelake_model::function_series::{
-    FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector, FunctionSeries, FunctionTotals, PartialFunctionSeries,
-    TotalPoint,
+    AllFunctionsTotalPoint, AllFunctionsTotalSeries, FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector,
+    FunctionSeriesResult, TimeSeriesOfFunction,
 };
-use flamelake_model::function_sums::FunctionSums;
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::top_k::FunctionSumCalculator;
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 
 use super::slices::Cell;
-use crate::SourceError;
+use crate::ProfileSourceError;
 use crate::bounds::check_function_points;
 use crate::grid::TimeGrid;
 
@@ -99,7 +99,7 @@ impl FunctionSeriesBuilder {
         symbols: &dyn SymbolSource,
         wanted: &FunctionSelector,
     ) {
-        for &name in fold.found_name_ids() {
+        for &name in fold.name_ids_in_last_computation() {
             let function = self.function(name, symbols, wanted);
             let [own, total] = fold.self_and_total_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {
@@ -110,7 +110,7 @@ impl FunctionSeriesBuilder {
     }
 
     /// Records the self and total value of every function in `table`, for one time bucket and one combination of `group_by` label values.
-    pub(super) fn add_table(&mut self, Cell { bucket, group }: Cell, table: &FunctionSums) {
+    pub(super) fn add_table(&mut self, Cell { bucket, group }: Cell, table: &SelfAndTotalByFunction) {
         for (name, [own, total]) in table.iter() {
             let function = self.functions.get(name).copied().unwrap_or_else(|| self.add_function(name));
             self.points.entry((group, function)).or_default().push((bucket, (own, total)));
@@ -119,7 +119,7 @@ impl FunctionSeriesBuilder {
     }
 
     /// Fails with `resource_exhausted` if there are too many points.
-    pub(super) fn check_size(&mut self) -> Result<(), SourceError> {
+    pub(super) fn check_size(&mut self) -> Result<(), ProfileSourceError> {
         if self.count > 2 * FUNCTION_POINTS_MAX {
             self.merge_buckets();
             check_function_points(self.count)?;
@@ -162,13 +162,13 @@ impl FunctionSeriesBuilder {
     }
 
     /// Builds the answer. Fails with `resource_exhausted` if there are too many points.
-    pub(super) fn finish(mut self) -> Result<FunctionSeries, SourceError> {
+    pub(super) fn finish(mut self) -> Result<FunctionSeriesResult, ProfileSourceError> {
         self.merge_buckets();
         check_function_points(self.count)?;
         let Self { grid, groups, functions, points, totals, .. } = self;
         let groups = by_number(groups);
         let names = by_number(functions);
-        let of_function = |((group, function), points): ((u32, u32), Points<(i64, i64)>)| PartialFunctionSeries {
+        let of_function = |((group, function), points): ((u32, u32), Points<(i64, i64)>)| TimeSeriesOfFunction {
             group: groups[group as usize].clone(),
             function: names[function as usize].clone(),
             points: points
@@ -180,17 +180,19 @@ impl FunctionSeriesBuilder {
                 })
                 .collect(),
         };
-        let of_totals = |(group, points): (&Vec<Option<String>>, Points<i64>)| FunctionTotals {
+        let of_totals = |(group, points): (&Vec<Option<String>>, Points<i64>)| AllFunctionsTotalSeries {
             group: group.clone(),
             points: points
                 .into_iter()
-                .map(|(bucket, value)| TotalPoint { timestamp: grid.timestamp(bucket), value })
+                .map(|(bucket, value)| AllFunctionsTotalPoint { timestamp: grid.timestamp(bucket), value })
                 .collect(),
         };
         let points = points.into_iter().filter(|(_, points)| !points.is_empty());
         let totals = groups.iter().zip(totals).filter(|(_, points)| !points.is_empty());
-        let mut answer =
-            FunctionSeries { functions: points.map(of_function).collect(), totals: totals.map(of_totals).collect() };
+        let mut answer = FunctionSeriesResult {
+            functions: points.map(of_function).collect(),
+            totals: totals.map(of_totals).collect(),
+        };
         answer.functions.sort_by(|left, right| (&left.group, &left.function).cmp(&(&right.group, &right.function)));
         answer.totals.sort_by(|left, right| left.group.cmp(&right.group));
         Ok(answer)

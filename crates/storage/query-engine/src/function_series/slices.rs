@@ -16,7 +16,7 @@ use crate::bounds::check_function_points;
 use crate::grid::TimeGrid;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 
 /// Maximum number of samples in one batch that spans several time buckets or groups of series. It keeps the sums of a batch within 64 MiB.
 /// Tests use a tiny limit, so that even small inputs are read in several batches.
@@ -77,7 +77,7 @@ impl Slices {
         grid: TimeGrid,
         groups: &Groups,
         by_bucket: bool,
-    ) -> Result<Self, SourceError> {
+    ) -> Result<Self, ProfileSourceError> {
         // A block can store precomputed sums for the whole service. If the query can use them, all series of the partition fall into the
         // same `group_by` group. Each time bucket is then a batch of its own, so there is no need to count samples to size the batches.
         let stored =

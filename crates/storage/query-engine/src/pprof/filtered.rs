@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_pprof::{FunctionParts, PprofBuilder};
+use flamelake_pprof::{FunctionToIntern, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{FilteredSymbols, SymbolDetail, SymbolSource as _};
+use flamelake_symbols::{FilteredSymbols, SymbolDetailLevel, SymbolSource as _};
 
 use super::{SymbolTranslator, slot};
 use crate::call_site::CallSite;
 use crate::select::{SelectedPartition, SeriesFilter};
 use crate::stack_filter::match_locations;
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{ProfileSource, SourceError};
+use crate::{ProfileSource, ProfileSourceError};
 
 /// The number of stacks that are written between two updates of the query's memory accounting.
 const STACKS_PER_CHARGE: usize = 4096;
@@ -34,18 +34,19 @@ impl FilteredExport<'_> {
         builder: &mut PprofBuilder,
         charge: &mut MemoryReservation,
         stats: &mut QueryStats,
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         let Self { source, partition, series_filter, filter, stacks } = *self;
-        let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+        let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
         let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
         let tree = FilteredSymbols::new(&matcher);
-        let kept_locations = matcher.kept_locations_lister();
+        let kept_locations = matcher.make_lister_of_locations_kept_by_filter();
         let site = CallSite::resolve(&tree, &filter.call_site);
         let mut translator = SymbolTranslator::new(&*symbols, false);
         let mut of_names = Vec::new();
         let mut path = Vec::new();
         for (labels, group) in self.groups() {
-            let marks: Vec<u32> = labels.iter().map(|(name, value)| builder.intern_label_marker(name, value)).collect();
+            let marks: Vec<u32> =
+                labels.iter().map(|(name, value)| builder.intern_location_that_encodes_label(name, value)).collect();
             let sums = StackSums::new(symbols.stack_count());
             let mut sums = sum_stacks(source, &group, series_filter, filter, sums, false, stats).await?.into_parts();
             sums.retain(|(stack, _)| tree.function_node(*stack) != 0 && site.accepts_stack(&tree, *stack));
@@ -56,13 +57,14 @@ impl FilteredExport<'_> {
                         add_names(&tree, stack, &mut of_names, builder, &mut path);
                     } else {
                         kept_locations(stack, &mut path);
-                        path.iter_mut()
-                            .for_each(|at| *at = translator.location_with(*at, || matcher.kept_lines(*at), builder));
+                        path.iter_mut().for_each(|at| {
+                            *at = translator.location_with(*at, || matcher.lines_kept_by_filter(*at), builder)
+                        });
                     }
                     path.extend(&marks);
                     builder.add_sample(&path, sum);
                 }
-                charge.set(builder.memory_bytes()).await;
+                charge.resize_to_bytes(builder.memory_bytes()).await;
                 yield_to_other_tasks().await;
             }
         }
@@ -98,7 +100,7 @@ fn add_names(
     let mut node = tree.function_node(stack);
     while node != 0 {
         let id = tree.function_node_name(node);
-        let function = FunctionParts { name: tree.name(id), ..FunctionParts::default() };
+        let function = FunctionToIntern { name: tree.name(id), ..FunctionToIntern::default() };
         path.push(*slot(known, id).get_or_insert_with(|| builder.intern_function_location(function)));
         node = tree.function_node_parent(node);
     }

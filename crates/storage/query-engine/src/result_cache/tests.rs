@@ -1,6 +1,6 @@
 //! Tests the rules by which results are kept and evicted.
 
-use flamelake_model::top_k::SourceTree;
+use flamelake_model::top_k::CallTreeOfDataSource;
 use flamelake_model::tree::Tree;
 
 use super::*;
@@ -9,7 +9,7 @@ const VALUE_BYTES: usize = 1000;
 
 struct Value(Vec<Arc<CallTrie>>);
 
-impl CacheValue for Value {
+impl CacheableQueryResult for Value {
     fn own_bytes(&self) -> usize {
         VALUE_BYTES - ENTRY_BYTES
     }
@@ -19,12 +19,12 @@ impl CacheValue for Value {
     }
 }
 
-fn begin(cache: &ResultCache, tenant: &str) -> QueryCache {
+fn begin(cache: &SharedQueryResultCache, tenant: &str) -> ResultCacheHandleForQuery {
     cache.begin_query(&TenantId::parse(tenant).unwrap(), Duration::ZERO)
 }
 
 /// Simulates a query that looks up each key and inserts the missing values. Returns the number of cache hits.
-fn count_hits(cache: &ResultCache, keys: std::ops::Range<u32>) -> usize {
+fn count_hits(cache: &SharedQueryResultCache, keys: std::ops::Range<u32>) -> usize {
     let query = begin(cache, "shop");
     let mut hits = 0;
     for key in keys.map(|key| CacheKey::from_inputs(&key)) {
@@ -40,7 +40,7 @@ fn count_hits(cache: &ResultCache, keys: std::ops::Range<u32>) -> usize {
 #[test]
 fn a_query_that_needs_more_than_fits_finds_as_much_as_fits() {
     for (room, hits) in [(100, 100), (99, 99), (50, 50), (25, 25)] {
-        let cache = ResultCache::new(room * VALUE_BYTES as u64);
+        let cache = SharedQueryResultCache::new(room * VALUE_BYTES as u64);
         assert_eq!([0, 1, 2].map(|_| count_hits(&cache, 0..100)), [0, hits, hits]);
         assert_eq!(cache.memory_bytes(), hits * VALUE_BYTES);
     }
@@ -48,14 +48,41 @@ fn a_query_that_needs_more_than_fits_finds_as_much_as_fits() {
 
 #[test]
 fn a_later_query_replaces_the_least_recently_used_values() {
-    let cache = ResultCache::new(10 * VALUE_BYTES as u64);
+    let cache = SharedQueryResultCache::new(10 * VALUE_BYTES as u64);
     let hits = [0..10, 0..3, 20..27, 20..27, 0..3, 3..4].map(|keys| count_hits(&cache, keys));
     assert_eq!(hits, [0, 3, 0, 7, 3, 0]);
 }
 
 #[test]
+fn a_final_result_outlasts_intermediate_results_but_not_for_ever() {
+    let key = CacheKey::from_inputs(&"four weeks");
+    for (queries, is_kept) in [(FINAL_RESULT_REPRIEVES, true), (FINAL_RESULT_REPRIEVES + 1, false)] {
+        let cache = SharedQueryResultCache::new(3 * VALUE_BYTES as u64);
+        assert!(begin(&cache, "shop").insert_final_result(key, &Arc::new(Value(Vec::new()))));
+        for query in 0..queries {
+            count_hits(&cache, 10 * query..10 * query + 10);
+        }
+        assert_eq!(begin(&cache, "shop").get::<Value>(key).is_some(), is_kept, "after {queries} queries");
+    }
+}
+
+#[test]
+fn a_final_result_evicts_intermediate_results_first_and_then_the_oldest_final_one() {
+    let cache = SharedQueryResultCache::new(2 * VALUE_BYTES as u64);
+    let query = begin(&cache, "shop");
+    let keys = [0_u32, 1, 2, 3].map(|key| CacheKey::from_inputs(&key));
+    let list_kept = || keys.map(|key| query.get::<Value>(key).is_some());
+    assert!(query.insert_final_result(keys[0], &Arc::new(Value(Vec::new()))));
+    assert!(query.insert(keys[1], &Arc::new(Value(Vec::new()))));
+    assert!(query.insert_final_result(keys[2], &Arc::new(Value(Vec::new()))));
+    assert_eq!(list_kept(), [true, false, true, false]);
+    assert!(query.insert_final_result(keys[3], &Arc::new(Value(Vec::new()))));
+    assert_eq!(list_kept(), [false, false, true, true]);
+}
+
+#[test]
 fn a_value_that_a_query_holds_is_not_evicted() {
-    let cache = ResultCache::new(2 * VALUE_BYTES as u64);
+    let cache = SharedQueryResultCache::new(2 * VALUE_BYTES as u64);
     count_hits(&cache, 0..2);
     let held = begin(&cache, "shop").get::<Value>(CacheKey::from_inputs(&0_u32));
     assert_eq!([10..20, 10..20, 0..1].map(|keys| count_hits(&cache, keys)), [0, 1, 1]);
@@ -67,8 +94,8 @@ fn a_value_that_a_query_holds_is_not_evicted() {
 fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
     let mut tree = Tree::new();
     tree.add(["main", "work"], 1);
-    let trie = Arc::clone(SourceTree::from(&tree).trie());
-    let cache = ResultCache::new(1 << 20);
+    let trie = Arc::clone(CallTreeOfDataSource::from(&tree).trie());
+    let cache = SharedQueryResultCache::new(1 << 20);
     let query = begin(&cache, "shop");
     let insert = |key: u32, tries| assert!(query.insert(CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
     (0..2).for_each(|key| insert(key, vec![Arc::clone(&trie)]));
@@ -81,7 +108,7 @@ fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
 
 #[test]
 fn values_belong_to_their_tenant_and_leave_with_it_or_after_an_idle_hour() {
-    let cache = ResultCache::new(1 << 20);
+    let cache = SharedQueryResultCache::new(1 << 20);
     let key = CacheKey::from_inputs(&0_u32);
     count_hits(&cache, 0..3);
     assert!(begin(&cache, "bank").get::<Value>(key).is_none());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::{PushCoverage, PushCoverageQuery};
+use flamelake_model::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
 use flamelake_model::empty_profile;
 use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
 
@@ -15,14 +15,14 @@ fn pushes() -> Vec<TestProfile> {
         profile(1, 10, series("a", "cart"), &[("main;cart", 1)]),
         profile(1, 10, series("a", "export"), &[("main;export", 2)]),
         profile(2, 20, series("a", "cart"), &[("main;cart", 4)]),
-        profile(3, 30, empty_profile::to_empty_series_labels(&series("a", "")), &[]),
+        profile(3, 30, empty_profile::labels_for_series_of_empty_profiles(&series("a", "")), &[]),
         profile(4, 10, series("b", "cart"), &[("main;cart", 8)]),
         profile(5, 10, labels("shop", HEAP, &[("pod", "c")]), &[("main", 16)]),
     ]
 }
 
-fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNames) -> PushCoverage {
-    let query = PushCoverageQuery {
+fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNames) -> PushTimesAndSums {
+    let query = PushTimesAndSumsQuery {
         may_pool: true,
         selection: selection(selector, 0, 100),
         profile_ids: Vec::new(),
@@ -36,8 +36,8 @@ fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabe
     found
 }
 
-fn describe(coverage: &PushCoverage) -> Vec<String> {
-    let line = |process: &flamelake_model::coverage::ProcessPushCoverage| {
+fn describe(coverage: &PushTimesAndSums) -> Vec<String> {
+    let line = |process: &flamelake_model::coverage::ProcessPushTimesAndSums| {
         let sums = process
             .groups
             .iter()

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry, SeriesRows};
+use flamelake_model::rows::{
+    OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange, SeriesRows,
+};
 use flamelake_model::{Labels, ProfileId, TimestampNs, label_name};
-use flamelake_symbols::SymbolDetail;
-use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource};
+use flamelake_symbols::SymbolDetailLevel;
+use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource};
 
-use crate::{PartitionInfo, ProfileSource, SourceError};
+use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// One sample. Its stack is root first, and each location lists its functions outermost first, joined by `+`.
 #[derive(Clone, Debug)]
@@ -41,7 +43,7 @@ pub(super) struct TestProfile {
 struct Symbols {
     names: Vec<String>,
     /// The lines (inlined functions) of each location, innermost first.
-    locations: Vec<Vec<LineView>>,
+    locations: Vec<Vec<FunctionAndLineNumber>>,
     location_of: BTreeMap<String, u32>,
     /// The parent stack, the location and the function node of each stack.
     stacks: Vec<(u32, u32, u32)>,
@@ -63,7 +65,8 @@ impl Symbols {
             return *at;
         }
         let names: Vec<&str> = text.split('+').filter(|name| !name.is_empty()).collect();
-        let lines = names.iter().rev().map(|name| LineView { function: self.name(name), line: 1 }).collect();
+        let lines =
+            names.iter().rev().map(|name| FunctionAndLineNumber { function: self.name(name), line: 1 }).collect();
         self.locations.push(lines);
         let at = (self.locations.len() - 1) as u32;
         self.location_of.insert(text.to_owned(), at);
@@ -160,7 +163,7 @@ impl SymbolSource for Symbols {
 
 struct Partition {
     info: PartitionInfo,
-    entries: Arc<[SeriesEntry]>,
+    entries: Arc<[SeriesLabelsAndTimeRange]>,
     series: Vec<SeriesRows>,
     symbols: Arc<Symbols>,
 }
@@ -191,12 +194,12 @@ fn partition(part: u32, service: &str, profiles: &[&TestProfile]) -> Partition {
     let series: Vec<SeriesRows> =
         by_labels.into_iter().map(|(labels, list)| rows(labels, list, &mut symbols)).collect();
     let time = |row: &ProfileRow| TimestampNs(row.time_ns);
-    let entry = |rows: &SeriesRows| SeriesEntry {
+    let entry = |rows: &SeriesRows| SeriesLabelsAndTimeRange {
         labels: rows.labels.clone(),
         min_time: rows.profiles.iter().map(time).min().unwrap(),
         max_time: rows.profiles.iter().map(time).max().unwrap(),
     };
-    let entries: Arc<[SeriesEntry]> = series.iter().map(entry).collect();
+    let entries: Arc<[SeriesLabelsAndTimeRange]> = series.iter().map(entry).collect();
     let mut types: Vec<Arc<str>> =
         entries.iter().map(|entry| entry.labels.value_or_empty(label_name::PROFILE_TYPE).into()).collect();
     types.sort();
@@ -247,7 +250,7 @@ impl ProfileSource for MemorySource {
         self.partitions.iter().map(|partition| partition.info.clone()).collect()
     }
 
-    async fn series(&self, part: u32) -> Result<Arc<[SeriesEntry]>, SourceError> {
+    async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         Ok(Arc::clone(&self.partitions[part as usize].entries))
     }
 
@@ -258,7 +261,7 @@ impl ProfileSource for MemorySource {
         from: TimestampNs,
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         for &at in series {
             let rows = &self.partitions[part as usize].series[at as usize];
             let seen: Vec<ProfileRow> = rows.profiles.iter().filter(|row| within(row, from, to)).copied().collect();
@@ -273,9 +276,9 @@ impl ProfileSource for MemorySource {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: SampleColumns,
+        columns: OptionalSampleColumnsToRead,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
-    ) -> Result<(), SourceError> {
+    ) -> Result<(), ProfileSourceError> {
         for &at in series {
             let rows = &self.partitions[part as usize].series[at as usize];
             let seen: Vec<ProfileRow> = rows.profiles.iter().filter(|row| within(row, from, to)).copied().collect();
@@ -291,7 +294,11 @@ impl ProfileSource for MemorySource {
         Ok(())
     }
 
-    async fn symbols(&self, part: u32, _detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    async fn symbols(
+        &self,
+        part: u32,
+        _detail: SymbolDetailLevel,
+    ) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
         Ok(Arc::clone(&self.partitions[part as usize].symbols) as Arc<dyn SymbolSource>)
     }
 }

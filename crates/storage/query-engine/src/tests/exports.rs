@@ -1,7 +1,7 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::top_k::{GlobalTopK, TopKOutcome, TopKRequest};
-use flamelake_pprof::{ExpectedTruncation, PprofBuilder, PprofMeta, append_metadata_to_encoded};
+use flamelake_model::top_k::{HeaviestNodesOfAllServers, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_pprof::{ExpectedTruncationResult, PprofBuilder, PprofMetadata, try_append_metadata_to_encoded_pprof};
 
 use super::*;
 
@@ -39,7 +39,7 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
     (0..3).map(source).collect()
 }
 
-fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopK<1>>) -> Vec<u8> {
+fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&HeaviestNodesOfAllServers<1>>) -> Vec<u8> {
     let shown = top_k.map(|top_k| top_k.to_shown_path_list().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
@@ -55,20 +55,28 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
     builder
 }
 
-fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> GlobalTopK<1> {
-    let demand = TopKRequest::for_first_round(max_nodes);
+fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> HeaviestNodesOfAllServers<1> {
+    let demand = HeaviestNodesRequest::for_first_round(max_nodes);
     let query =
         PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
-    match GlobalTopK::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
-        TopKOutcome::Exact(top_k) => top_k,
+    match HeaviestNodesOfAllServers::find(
+        [merger.finish().unwrap().result.into_tree_set().unwrap()],
+        max_nodes,
+        &demand,
+    ) {
+        TopKSearchOutcome::Exact(top_k) => top_k,
         other => panic!("complete trees must give an exact result in the first round: {other:?}"),
     }
 }
 
-fn expected(top_k: &GlobalTopK<1>) -> ExpectedTruncation {
-    ExpectedTruncation { total: top_k.total(), threshold: top_k.smallest_shown_total(), nodes: top_k.node_count() }
+fn expected(top_k: &HeaviestNodesOfAllServers<1>) -> ExpectedTruncationResult {
+    ExpectedTruncationResult {
+        total: top_k.total(),
+        threshold: top_k.smallest_shown_total(),
+        nodes: top_k.node_count(),
+    }
 }
 
 proptest! {
@@ -84,7 +92,7 @@ proptest! {
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
         let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&top_k).filter(|_| at >= old))));
-        prop_assert!(cut.finish_truncation(expected(&top_k)));
+        prop_assert!(cut.try_finish_truncation(expected(&top_k)));
         prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
     }
 
@@ -97,17 +105,17 @@ proptest! {
         // The export can differ from the flame graph of the first round in two ways: flame graphs omit negative values, and a new sample
         // can arrive between the two rounds.
         let top_k = top_k(if is_negative { &after } else { &before }, &filter, 3);
-        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).finish_truncation(expected(&top_k)));
+        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).try_finish_truncation(expected(&top_k)));
     }
 
     #[test]
     fn appended_metadata_gives_the_profile_that_a_builder_writes(stacks in any_stacks(-1..4_i64), period in 0..2_i64) {
         let mut bytes = sum(sources(&stacks).iter().map(|source| export(source, &SampleFilter::default(), None))).encode(None);
-        let meta = PprofMeta { sample_type: ("cpu".to_owned(), "ns".to_owned()), period, ..PprofMeta::default() };
+        let meta = PprofMetadata { sample_type: ("cpu".to_owned(), "ns".to_owned()), period, ..PprofMetadata::default() };
         let partial = bytes.clone();
         let built = sum(std::iter::once(bytes.clone())).encode(Some(&meta));
         let decode = |bytes: &[u8]| (<Header as prost::Message>::decode(bytes).unwrap(), pprof_meaning(bytes));
-        if append_metadata_to_encoded(&mut bytes, true, |_| meta.clone()) {
+        if try_append_metadata_to_encoded_pprof(&mut bytes, true, |_| meta.clone()) {
             prop_assert_eq!(decode(&bytes), decode(&built));
         } else {
             prop_assert!(partial.is_empty() || pprof_meaning(&partial).iter().any(|sample| sample.ends_with(" 0")));

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
+    FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
 };
 
 use super::*;
@@ -18,7 +18,7 @@ fn question(start: i64, end: i64, step_ms: i64, group_by: &[&str]) -> FunctionSe
     }
 }
 
-fn answer(profiles: &[TestProfile], query: FunctionSeriesQuery) -> FunctionSeries {
+fn answer(profiles: &[TestProfile], query: FunctionSeriesQuery) -> FunctionSeriesResult {
     match ask(profiles, &PartialQuery::FunctionSeries(query)).result {
         PartialResult::FunctionSeries(series) => series,
         other => panic!("no functions: {other:?}"),
@@ -30,8 +30,8 @@ fn group_text(group: &[Option<String>]) -> String {
 }
 
 /// Renders one line per function as `group/function time=self/total`, followed by the totals.
-fn lines(series: &FunctionSeries) -> Vec<String> {
-    let function = |series: &PartialFunctionSeries| {
+fn lines(series: &FunctionSeriesResult) -> Vec<String> {
+    let function = |series: &TimeSeriesOfFunction| {
         let points = series.points.iter().map(|at| format!(" {}={}/{}", at.timestamp, at.self_value, at.total));
         format!("{}/{}{}", group_text(&series.group), series.function, points.collect::<String>())
     };
@@ -183,7 +183,7 @@ proptest! {
         filter in any_filter(),
     ) {
         let profiles: Vec<TestProfile> = pushes.into_iter().flatten().collect();
-        let selection = Selection { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection().clone() };
+        let selection = ProfileSelectionCriteria { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection().clone() };
         // Stack filters are tested separately, in the module `stack_filter`.
         let filter = SampleFilter { stacks: None, ..filter };
         let query = FunctionSeriesQuery { selection, filter, functions, group_by: vec!["pod".to_owned()], step_ms };

@@ -7,7 +7,7 @@ use std::ops::Range;
 use flamelake_model::package::{CodeOrigin, FunctionSymbol};
 use flamelake_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
 
-use crate::{LineView, SymbolSource, name_unsymbolised_frame};
+use crate::{FunctionAndLineNumber, SymbolSource, name_unsymbolised_frame};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
@@ -28,19 +28,19 @@ const TESTED: u32 = IGNORED << 6;
 
 /// The function id that is used for a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
-/// Approximate number of rule evaluations in one call of [`LocationMatcher::match_next_batch`].
+/// Approximate number of rule evaluations in one call of [`StackFilterLocationMatcher::match_batch_and_report_if_more`].
 const TESTS_PER_STEP: usize = 512;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct MatchedLocation {
     pub(super) flags: u32,
-    /// The frames of this location that the stack filter keeps, as indexes into `LocationMatcher::frames`.
+    /// The frames of this location that the stack filter keeps, as indexes into `StackFilterLocationMatcher::frames`.
     pub(super) frames: Range<u32>,
 }
 
 /// Matches the rules of a stack filter against all locations. It works incrementally, so that the caller can cancel
 /// between steps.
-pub struct LocationMatcher<'a> {
+pub struct StackFilterLocationMatcher<'a> {
     pub(super) symbols: &'a dyn SymbolSource,
     pub(super) filter: &'a StackFilter,
     service: &'a str,
@@ -52,24 +52,24 @@ pub struct LocationMatcher<'a> {
     pub(super) locations: Vec<MatchedLocation>,
     /// The kept frames of all locations. The frames of one location are ordered from the caller to the innermost
     /// inlined function.
-    pub(super) frames: Vec<LineView>,
+    pub(super) frames: Vec<FunctionAndLineNumber>,
     /// Caches which rules match each function, as bit flags indexed by function id. Rules can also match on the binary that contains the
     /// function, so each result is stored with the id of that binary's mapping.
     functions: Vec<(u32, u32)>,
     tests: usize,
 }
 
-impl std::fmt::Debug for LocationMatcher<'_> {
+impl std::fmt::Debug for StackFilterLocationMatcher<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "LocationMatcher of {}", self.filter)
+        write!(f, "StackFilterLocationMatcher of {}", self.filter)
     }
 }
 
-impl<'a> LocationMatcher<'a> {
+impl<'a> StackFilterLocationMatcher<'a> {
     /// Estimated working memory per stack, over all steps of a filter.
     pub const WORKING_BYTES_PER_STACK: usize = 64;
 
-    /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetail::Locations).
+    /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetailLevel::Locations).
     pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service_name: &'a str) -> Self {
         let unless = |action: StackRuleAction, flag: u32| {
             if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag }
@@ -93,7 +93,7 @@ impl<'a> LocationMatcher<'a> {
     }
 
     /// Matches the next batch of locations. Returns true if the caller must call it again.
-    pub fn match_next_batch(&mut self) -> bool {
+    pub fn match_batch_and_report_if_more(&mut self) -> bool {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
             let location = self.symbols.stack_location(stack);
@@ -113,7 +113,7 @@ impl<'a> LocationMatcher<'a> {
     fn match_location(&mut self, location: u32) -> MatchedLocation {
         let view = self.symbols.location(location);
         let (lines, mut flags) = if view.lines.is_empty() {
-            (&[LineView { function: UNNAMED, line: 0 }][..], 0)
+            (&[FunctionAndLineNumber { function: UNNAMED, line: 0 }][..], 0)
         } else {
             (view.lines, NAMED)
         };
@@ -185,11 +185,11 @@ impl<'a> LocationMatcher<'a> {
     }
 
     /// Returns the lines of a location that the filter keeps, innermost first.
-    pub fn kept_lines(&self, location: u32) -> impl Iterator<Item = LineView> {
+    pub fn lines_kept_by_filter(&self, location: u32) -> impl Iterator<Item = FunctionAndLineNumber> {
         self.frames_of(location).iter().rev().copied().filter(|line| line.function != UNNAMED)
     }
 
-    pub(super) fn frames_of(&self, location: u32) -> &[LineView] {
+    pub(super) fn frames_of(&self, location: u32) -> &[FunctionAndLineNumber] {
         let Range { start, end } = self.locations[location as usize].frames;
         &self.frames[start as usize..end as usize]
     }

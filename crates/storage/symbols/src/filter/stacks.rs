@@ -2,7 +2,7 @@
 
 use flamelake_model::stack_filter::StackRuleAction;
 
-use super::LocationMatcher;
+use super::StackFilterLocationMatcher;
 use super::locations::{IGNORED, PRUNES, STARTS};
 
 /// The result of the filter for one stack.
@@ -15,7 +15,7 @@ pub(super) struct MatchedStack {
     pub(super) end: u32,
 }
 
-impl LocationMatcher<'_> {
+impl StackFilterLocationMatcher<'_> {
     pub(super) fn match_stacks(&self) -> Vec<MatchedStack> {
         let mut stacks = Vec::with_capacity(self.stacks.len());
         stacks.push(MatchedStack::default());
@@ -39,8 +39,8 @@ impl LocationMatcher<'_> {
     }
 
     /// Returns a function that takes a stack id, and appends the stack's locations that the filter keeps to a vector, leaf first. Call this
-    /// only after [`match_next_batch`](Self::match_next_batch) has returned false.
-    pub fn kept_locations_lister(&self) -> impl Fn(u32, &mut Vec<u32>) {
+    /// only after [`match_batch_and_report_if_more`](Self::match_batch_and_report_if_more) has returned false.
+    pub fn make_lister_of_locations_kept_by_filter(&self) -> impl Fn(u32, &mut Vec<u32>) {
         let stacks = self.match_stacks();
         move |stack, out| {
             let mut at = stacks[stack as usize].end as usize;

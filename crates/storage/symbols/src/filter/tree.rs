@@ -11,9 +11,9 @@ use flamelake_model::stack_filter::{FrameGranularity, FramePosition};
 use flamelake_model::top_k::CallTrie;
 use foldhash::fast::RandomState;
 
-use super::LocationMatcher;
+use super::StackFilterLocationMatcher;
 use super::locations::{NAMED, STARTS, UNNAMED, slot};
-use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, name_unsymbolised_frame};
+use crate::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, name_unsymbolised_frame};
 
 const NO_FILE: &str = "(no file)";
 const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
@@ -26,8 +26,8 @@ pub struct FilteredSymbols {
 }
 
 impl FilteredSymbols {
-    /// Builds the filtered tree. Call this only after [`LocationMatcher::match_next_batch`] has returned false.
-    pub fn new(matcher: &LocationMatcher<'_>) -> Self {
+    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::match_batch_and_report_if_more`] has returned false.
+    pub fn new(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         // Mark the stacks that pass the filter, and their ancestors. Parents have lower ids, so one backward pass is
         // enough.
@@ -69,7 +69,7 @@ impl FilteredSymbols {
 
     /// Like [`new`](Self::new), but maps all stacks that pass the filter to the same unnamed node. That is enough to
     /// compute totals, and reads no names.
-    pub fn without_names(matcher: &LocationMatcher<'_>) -> Self {
+    pub fn without_function_names(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         let mut has_frames = vec![false; stacks.len()];
         for (at, &(parent, location)) in matcher.stacks.iter().enumerate().skip(1) {
@@ -90,7 +90,12 @@ impl FilteredSymbols {
             (0..symbols.function_node_count()).map(|node| if node == 0 { (0, 0) } else { describe(node) }),
         );
         let mut ends = Vec::from_iter((0..symbols.stack_count()).map(|stack| (symbols.function_node(stack), ())));
-        let trie = CallTrie::from_paths(&mut ends, nodes.len(), |node| nodes[node as usize], |name| symbols.name(name));
+        let trie = CallTrie::from_paths_to_nodes(
+            &mut ends,
+            nodes.len(),
+            |node| nodes[node as usize],
+            |name| symbols.name(name),
+        );
         Self { stack_nodes: ends.into_iter().map(|(node, ())| node).collect(), trie: Arc::new(trie) }
     }
 }
@@ -104,14 +109,14 @@ struct Names<'a> {
     of_functions: Vec<Option<u32>>,
     /// Caches the name id for each pair of function and line number. This saves work, because different builds of a program have different
     /// addresses but mostly the same source lines.
-    of_lines: HashMap<LineView, u32, RandomState>,
+    of_lines: HashMap<FunctionAndLineNumber, u32, RandomState>,
     /// For each location, the range in `lists` that holds the name ids of its frames.
     of_locations: Vec<Option<Range<u32>>>,
     lists: Vec<u32>,
 }
 
 impl<'a> Names<'a> {
-    fn of_location(&mut self, matcher: &LocationMatcher<'a>, location: u32) -> &[u32] {
+    fn of_location(&mut self, matcher: &StackFilterLocationMatcher<'a>, location: u32) -> &[u32] {
         let range = slot(&mut self.of_locations, location).clone().unwrap_or_else(|| {
             let start = self.lists.len() as u32;
             let frames = matcher.frames_of(location);
@@ -123,7 +128,13 @@ impl<'a> Names<'a> {
         &self.lists[range.start as usize..range.end as usize]
     }
 
-    fn add_frame(&mut self, matcher: &LocationMatcher<'a>, location: u32, frame: LineView, inlined: Option<&LineView>) {
+    fn add_frame(
+        &mut self,
+        matcher: &StackFilterLocationMatcher<'a>,
+        location: u32,
+        frame: FunctionAndLineNumber,
+        inlined: Option<&FunctionAndLineNumber>,
+    ) {
         if let Some(Some(known)) = self.of_functions.get(frame.function as usize) {
             return self.lists.push(*known);
         }

@@ -2,7 +2,7 @@
 
 use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};
-use crate::{FunctionView, LineView, MappingView, SymbolSource};
+use crate::{FunctionAndLineNumber, FunctionView, MappingView, SymbolSource};
 
 /// Maps the ids in the symbols that are being copied to ids in this table. It is filled on demand.
 #[derive(Default)]
@@ -10,7 +10,7 @@ struct IdMap {
     functions: Vec<u32>,
     mappings: Vec<u32>,
     locations: Vec<u32>,
-    lines: Vec<LineView>,
+    lines: Vec<FunctionAndLineNumber>,
     /// Whether addresses and build ids are ignored, so that a location with the same lines gets the same id in every
     /// build.
     ignores_builds: bool,
@@ -40,7 +40,7 @@ impl SymbolTable {
     ///
     /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program
     /// therefore gets the same ids.
-    pub fn import_stacks_ignoring_builds(&mut self, source: &dyn SymbolSource, values_by_stack: &mut [(u32, i64)]) {
+    pub fn import_stacks_ignoring_build_ids(&mut self, source: &dyn SymbolSource, values_by_stack: &mut [(u32, i64)]) {
         // Mark the stacks in `values_by_stack` and their ancestors as `UNKNOWN`. Only those are interned.
         let mut ids = vec![ROOT; source.stack_count() as usize];
         values_by_stack.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
@@ -70,7 +70,10 @@ impl IdMap {
         let mut lines = std::mem::take(&mut self.lines);
         lines.clear();
         for line in location.lines {
-            lines.push(LineView { function: self.function(source, line.function, rows, index), line: line.line });
+            lines.push(FunctionAndLineNumber {
+                function: self.function(source, line.function, rows, index),
+                line: line.line,
+            });
         }
         let address = if self.ignores_builds && !lines.is_empty() { 0 } else { location.address };
         let id = index.location(rows, mapping, address, location.is_folded, &lines);

@@ -105,12 +105,12 @@ fn hash(print: Fingerprint) -> u64 {
 mod tests {
     use std::collections::HashSet;
 
-    use flamelake_testkit::FrameBuilder;
+    use flamelake_testkit::ProfileFrameBuilder;
 
     use super::*;
 
     fn frame(stack: &str) -> ProfileFrame {
-        FrameBuilder::cpu("shop").start_series(&[]).stack(stack, &[1]).build()
+        ProfileFrameBuilder::cpu("shop").start_series(&[]).add_sample(stack, &[1]).build()
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use flamelake_pprof::frame::{Mapping, ProfileFrame};
 use flamelake_symbols::{SymbolSource, SymbolTable};
-use flamelake_testkit::{FrameBuilder, fuzz};
+use flamelake_testkit::{ProfileFrameBuilder, fuzz};
 
 fn encoded(frame: &ProfileFrame) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -11,15 +11,17 @@ fn encoded(frame: &ProfileFrame) -> Vec<u8> {
 }
 
 fn corpus() -> Vec<Vec<u8>> {
-    let mut native = FrameBuilder::cpu("native").folded_stacks("main;a;b 1\nmain;a 2\nmain;c 3").build();
+    let mut native = ProfileFrameBuilder::cpu("native").folded_stacks("main;a;b 1\nmain;a 2\nmain;c 3").build();
     let file = native.strings.push("/bin/app");
     native.mappings.push(Mapping { memory_start: 0x1000, filename: file, ..Mapping::default() });
     for (at, location) in native.locations.iter_mut().enumerate() {
         location.mapping = (at % 2) as u32;
         location.address = at as u64 * 16;
     }
-    let two = FrameBuilder::new("shop", "memory").sample_types(&[("a", "b"), ("c", "d")]).start_series(&[("pod", "x")]);
-    let frames = [native, two.folded_stacks("m;m;m 1 2\nm 0 1").build(), FrameBuilder::cpu("none").build()];
+    let two = ProfileFrameBuilder::new("shop", "memory")
+        .sample_types(&[("a", "b"), ("c", "d")])
+        .start_series(&[("pod", "x")]);
+    let frames = [native, two.folded_stacks("m;m;m 1 2\nm 0 1").build(), ProfileFrameBuilder::cpu("none").build()];
     frames.iter().map(encoded).collect()
 }
 
@@ -50,7 +52,7 @@ fn fuzz_intern() {
         if shared.memory_bytes() > 16 << 20 {
             shared = SymbolTable::new();
         }
-        shared.intern_frame(&frame, &mut stacks);
+        shared.intern_symbols_of_profile(&frame, &mut stacks);
         assert_eq!(stacks.len(), frame.stack_ends.len());
         let source = shared.snapshot();
         for (number, stack) in (0..).zip(&stacks) {

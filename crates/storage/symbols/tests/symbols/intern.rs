@@ -161,9 +161,9 @@ proptest! {
         let mut taken = Vec::new();
         for frame in &frames {
             let mut stacks = Vec::new();
-            table.intern_frame(frame, &mut stacks);
+            table.intern_symbols_of_profile(frame, &mut stacks);
             let mut again = Vec::new();
-            table.intern_frame(frame, &mut again);
+            table.intern_symbols_of_profile(frame, &mut again);
             prop_assert_eq!(&stacks, &again);
             taken.push((stacks, table.snapshot()));
         }
@@ -206,7 +206,7 @@ fn an_inlined_location_unfolds_outermost_first() {
     frame.stack_ends = vec![2, 4, 6, 8];
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_frame(&frame, &mut stacks);
+    table.intern_symbols_of_profile(&frame, &mut stacks);
     let snapshot = table.snapshot();
     assert_eq!(functions_of_source(&snapshot, stacks[0]), ["inner", "outer", "main"]);
     assert_eq!(functions_of_source(&snapshot, stacks[1]), ["0x7", "main"], "an address where there is no function");

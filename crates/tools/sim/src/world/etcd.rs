@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_ring::{
-    ChangeBatch, ChangeBatchStream, KeyListing, LeaseId, MemberStore, MemoryStore, Revision, StoreError, Transaction,
+    InMemoryMemberStore, LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreError,
+    MemberStoreListing, MemberStoreRevision, MemberStoreTransaction,
 };
 use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
@@ -26,7 +27,7 @@ const LINK_CHECKS_MAX: u32 = 6;
 /// The state of the etcd cluster.
 #[derive(Default)]
 pub(crate) struct Etcd {
-    keys: MemoryStore,
+    keys: InMemoryMemberStore,
     /// The expiry time and the TTL of each lease.
     leases: BTreeMap<LeaseId, (Duration, Duration)>,
 }
@@ -35,17 +36,17 @@ impl World {
     pub(crate) fn inject_etcd_fault(&self, fault: EtcdFault) {
         let keys = self.etcd.lock().keys.clone();
         match fault {
-            EtcdFault::Down => keys.set_down(true),
-            EtcdFault::Up => keys.set_down(false),
-            EtcdFault::Wipe => keys.wipe(),
+            EtcdFault::Down => keys.simulate_outage(true),
+            EtcdFault::Up => keys.simulate_outage(false),
+            EtcdFault::Wipe => keys.simulate_loss_of_all_keys(),
             EtcdFault::ExpireLeases => keys.expire_leases(),
-            EtcdFault::Compact => keys.compact(),
+            EtcdFault::Compact => keys.discard_revision_history(),
             EtcdFault::CutWatches => keys.end_all_watches(),
         }
         self.wake_all();
     }
 
-    fn grant(self: &Arc<Self>, ttl: Duration) -> Result<LeaseId, StoreError> {
+    fn grant(self: &Arc<Self>, ttl: Duration) -> Result<LeaseId, MemberStoreError> {
         let keys = self.etcd.lock().keys.clone();
         let lease = poll_to_completion(keys.grant(ttl))?;
         let ends = self.now() + ttl;
@@ -76,7 +77,7 @@ impl World {
         self.wake_all();
     }
 
-    fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
+    fn renew(&self, lease: LeaseId) -> Result<bool, MemberStoreError> {
         let now = self.now();
         let mut etcd = self.etcd.lock();
         let renewed = poll_to_completion(etcd.keys.clone().renew(lease))?;
@@ -112,16 +113,16 @@ impl fmt::Debug for SimEtcd {
     }
 }
 
-fn unavailable(action: &'static str, message: &str) -> StoreError {
-    StoreError::Unavailable { action, message: message.to_owned() }
+fn unavailable(action: &'static str, message: &str) -> MemberStoreError {
+    MemberStoreError::Unavailable { action, message: message.to_owned() }
 }
 
 impl SimEtcd {
     async fn call<T: Send + 'static>(
         &self,
         action: &'static str,
-        work: impl FnOnce(&Arc<World>) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
+        work: impl FnOnce(&Arc<World>) -> Result<T, MemberStoreError> + Send + 'static,
+    ) -> Result<T, MemberStoreError> {
         let world = &self.world;
         let there = world.latency(1, 20);
         let back = world.latency(1, 20);
@@ -151,17 +152,17 @@ impl SimEtcd {
 
 #[async_trait]
 impl MemberStore for SimEtcd {
-    async fn list(&self) -> Result<KeyListing, StoreError> {
+    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError> {
         self.call("list members", |world| poll_to_completion(world.etcd.lock().keys.clone().list())).await
     }
 
-    async fn watch(&self, after: Revision) -> Result<ChangeBatchStream, StoreError> {
+    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {
         let changes =
             self.call("watch", move |world| poll_to_completion(world.etcd.lock().keys.clone().watch(after))).await?;
         let link = Link { world: Arc::clone(&self.world), name: self.name.clone(), clock: Arc::clone(&self.clock) };
         let stream = futures::stream::unfold(Some((link, changes)), |state| async move {
             let (link, mut changes) = state?;
-            let batch: Result<ChangeBatch, StoreError> = changes.next().await?;
+            let batch: Result<MemberStoreChangeBatch, MemberStoreError> = changes.next().await?;
             link.clock.sleep(link.world.latency(1, 30)).await;
             if !link.wait_until_reachable().await {
                 return Some((Err(unavailable("watch", "the stream was reset")), None));
@@ -172,15 +173,15 @@ impl MemberStore for SimEtcd {
         Ok(stream.boxed())
     }
 
-    async fn grant(&self, ttl: Duration) -> Result<LeaseId, StoreError> {
+    async fn grant(&self, ttl: Duration) -> Result<LeaseId, MemberStoreError> {
         self.call("grant a lease", move |world| world.grant(ttl)).await
     }
 
-    async fn renew(&self, lease: LeaseId) -> Result<bool, StoreError> {
+    async fn renew(&self, lease: LeaseId) -> Result<bool, MemberStoreError> {
         self.call("renew the lease", move |world| world.renew(lease)).await
     }
 
-    async fn revoke(&self, lease: LeaseId) -> Result<(), StoreError> {
+    async fn revoke(&self, lease: LeaseId) -> Result<(), MemberStoreError> {
         self.call("revoke the lease", move |world| {
             world.wake_all();
             let keys = world.etcd.lock().keys.clone();
@@ -189,7 +190,7 @@ impl MemberStore for SimEtcd {
         .await
     }
 
-    async fn commit(&self, transaction: Transaction) -> Result<bool, StoreError> {
+    async fn commit(&self, transaction: MemberStoreTransaction) -> Result<bool, MemberStoreError> {
         let name = self.name.clone();
         self.call("commit", move |world| {
             let what = format!("{:?}", transaction.writes);

@@ -16,7 +16,7 @@ use object_store::{
 };
 use rand::Rng;
 
-use crate::report::CommitCounts;
+use crate::report::CatalogCommitCounts;
 use crate::world::{Event, ProcessId, STORE, World};
 
 /// The delay of a late or repeated request. It exceeds the request timeout, but is far shorter than any grace period.
@@ -27,7 +27,7 @@ const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 pub(crate) struct Objects {
     objects: BTreeMap<String, Object>,
     deleted: BTreeSet<String>,
-    pub(crate) written: CommitCounts,
+    pub(crate) written: CatalogCommitCounts,
 }
 
 #[derive(Clone)]

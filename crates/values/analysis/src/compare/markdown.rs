@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 
-use super::result::{Change, Comparison, SameWork, UntestedFunction};
+use super::result::{Comparison, CostChangeAtEqualLoad, FunctionCostChange, UntestedFunction};
 use crate::amount::format_count_with_noun;
-use crate::finding::Verdict;
+use crate::finding::ReleaseVerdict;
 use crate::markup::{format_code, format_text, format_words};
 
 impl Comparison {
@@ -29,7 +29,9 @@ impl Comparison {
         out.push_str(&self.write_footer(format_text));
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
-            for UntestedFunction { function, reason, same_work: SameWork { before, after, .. }, .. } in &self.unjudged {
+            for UntestedFunction { function, reason, same_work: CostChangeAtEqualLoad { before, after, .. }, .. } in
+                &self.unjudged
+            {
                 let name = format_code(function);
                 let before = format_text(before);
                 let after = format_text(after);
@@ -39,7 +41,7 @@ impl Comparison {
         out
     }
 
-    fn write_table(&self, out: &mut String, title: &str, changes: &[Change]) {
+    fn write_table(&self, out: &mut String, title: &str, changes: &[FunctionCostChange]) {
         if changes.is_empty() {
             return;
         }
@@ -54,15 +56,15 @@ impl Comparison {
     pub fn format_headline(&self) -> String {
         // A regression can be spread over so many functions that none of them has a significant change.
         let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
-        if !has_growth && self.release.as_ref().is_some_and(|release| release.verdict == Verdict::Fail) {
+        if !has_growth && self.release.as_ref().is_some_and(|release| release.verdict == ReleaseVerdict::Fail) {
             return "The call paths show a regression".to_owned();
         }
         if self.tested == 0 {
             return "No function could be judged".to_owned();
         }
         let cost = match self.by {
-            FunctionValue::Own => "own cost",
-            FunctionValue::Total => "cost with callees",
+            SelfOrTotalValue::Own => "own cost",
+            SelfOrTotalValue::Total => "cost with callees",
         };
         let changed = if self.changed_count == 0 { "None".to_owned() } else { self.changed_count.to_string() };
         let condition = match self.same_load {
@@ -79,7 +81,7 @@ impl Comparison {
     }
 
     fn write_footer(&self, quote: fn(&str) -> String) -> String {
-        let per = if self.per_profile { " per profile" } else { self.amount_suffix() };
+        let per = if self.per_profile { " per profile" } else { self.amount_scope_suffix() };
         let [before, after] = [&self.baseline, &self.candidate]
             .map(|side| format!("{}{per} in {}", quote(&side.text), format_count_with_noun(side.profiles, "profile")));
         format!(
@@ -90,9 +92,9 @@ impl Comparison {
     }
 }
 
-fn row(Change { function, same_work, p_adjusted, .. }: &Change) -> String {
+fn row(FunctionCostChange { function, same_work, p_adjusted, .. }: &FunctionCostChange) -> String {
     let name = format_code(function);
-    let relative = same_work.format_relative();
+    let relative = same_work.format_relative_change();
     let [before, after] = [&same_work.before, &same_work.after].map(|text| format_text(text));
     let [change, low, high] = [same_work.change, same_work.low, same_work.high].map(|it| format!("{:+.2}", it * 100.0));
     let p = if *p_adjusted < 0.0001 { "< 0.0001".to_owned() } else { format!("{p_adjusted:.4}") };
@@ -107,12 +109,12 @@ fn format_number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::result::Side;
+    use super::super::result::BaselineOrCandidateTotals;
     use super::*;
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
     pub(in super::super) fn example() -> Comparison {
-        let same_work = |before: f64, after: f64| SameWork {
+        let same_work = |before: f64, after: f64| CostChangeAtEqualLoad {
             change: after - before,
             low: after - before - 0.001,
             high: after - before + 0.001,
@@ -122,11 +124,11 @@ mod tests {
             before: format!("{before} cores"),
             after: format!("{after} cores"),
         };
-        let change = |function: &str, before, after, p_adjusted| Change {
+        let change = |function: &str, before, after, p_adjusted| FunctionCostChange {
             function: function.to_owned(),
             p_adjusted,
             same_work: same_work(before, after),
-            ..Change::default()
+            ..FunctionCostChange::default()
         };
         let rare = UntestedFunction {
             function: "rare".to_owned(),
@@ -134,7 +136,11 @@ mod tests {
             same_work: same_work(0.0, 0.001),
             ..UntestedFunction::default()
         };
-        let side = |profiles, text: &str| Side { profiles, text: text.to_owned(), ..Side::default() };
+        let side = |profiles, text: &str| BaselineOrCandidateTotals {
+            profiles,
+            text: text.to_owned(),
+            ..BaselineOrCandidateTotals::default()
+        };
         Comparison {
             confidence: 0.95,
             baseline: side(200, "1.00 cores"),
@@ -183,7 +189,7 @@ Total +98 %. Work +100 %. For the same work, the candidate costs 1.2 % less: `sh
     fn names_stay_in_their_cells() {
         assert_eq!(format_code("a|b\nc`"), "`a\\|b c'`");
         assert_eq!(format_code("<a>\\|b"), "<code>&#60;a&#62;&#92;&#124;b</code>");
-        let notes = vec![crate::reading::Note::new("mix_changed", "It explains +3 % in \"[a](b)\".")];
+        let notes = vec![crate::reading::QueryResultCaveat::new("mix_changed", "It explains +3 % in \"[a](b)\".")];
         assert!(Comparison { notes, ..example() }.to_markdown().contains("\nIt explains +3 % in `\"[a](b)\".`\n"));
         assert_eq!(format_text("3.00 [a](b)|"), "`3.00 [a](b)\\|`");
     }

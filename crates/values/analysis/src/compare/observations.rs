@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::judge::subject::MeasuredResource;
-use crate::reading::Reading;
+use crate::reading::AggregatedProfileValue;
 
 /// Maximum number of processes whose stacks are read individually, in the baseline and again in the candidate. They show how much processes
 /// with the same code differ.
@@ -11,7 +11,7 @@ const PROCESSES_MAX: usize = 8;
 
 /// The properties of a comparison that follow from its request, before any profile is read.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ComparisonSetup {
+pub struct ComparisonRequestProperties {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
     /// Whether the baseline and the candidate select different series, and not only different times. Costs are then compared per process,
@@ -28,7 +28,7 @@ pub struct ComparisonSetup {
     pub other_comparisons: usize,
 }
 
-impl ComparisonSetup {
+impl ComparisonRequestProperties {
     /// Returns the value that most profilers record for one sample, in `unit`: for example 10 ms of CPU time.
     pub fn typical_value_per_sample(&self) -> f64 {
         self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })
@@ -37,11 +37,11 @@ impl ComparisonSetup {
 
 /// The total cost of the baseline or of the candidate of a comparison, and the cost of each of its processes.
 #[derive(Clone, Debug, Default)]
-pub struct ComparedProfileTotals {
+pub struct BaselineOrCandidateCosts {
     /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
     /// The cost of all profiles together, as a rate or an average. `None` if there are no profiles.
-    pub reading: Option<Reading>,
+    pub reading: Option<AggregatedProfileValue>,
     /// The cost of each process that has profiles in this baseline or candidate.
     pub processes: Vec<ProcessCost>,
     /// The fraction of the cost that is left out because its stacks do not pass the query's stack filter.
@@ -61,7 +61,7 @@ pub struct ProcessCost {
     pub levels: Vec<f64>,
 }
 
-impl ComparedProfileTotals {
+impl BaselineOrCandidateCosts {
     /// Whether each process has one profile, as the runs of a benchmark have.
     pub(super) fn has_runs(&self) -> bool {
         self.reading.as_ref().is_some_and(|reading| reading.profiles == self.processes.len() as u64)
@@ -76,7 +76,7 @@ impl ComparedProfileTotals {
 
     /// Chooses up to eight processes whose stacks are read individually, and returns their fingerprints. They are spread evenly from the
     /// cheapest to the costliest, and do not occur in `compared_with`. The limit keeps a comparison fast even for a large fleet.
-    pub fn choose_processes_to_read(&self, compared_with: &Self) -> BTreeSet<u64> {
+    pub fn choose_processes_to_read_individually(&self, compared_with: &Self) -> BTreeSet<u64> {
         let mut own = self.own_processes(compared_with);
         if own.len() < 2 {
             return BTreeSet::new();

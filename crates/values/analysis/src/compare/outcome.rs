@@ -1,8 +1,8 @@
 //! Decides whether a comparison passes a CI check that limits how much the cost may grow. The outcome is "slower", "not slower by more than
 //! the limit" or "cannot tell". Other code calls the check the *gate*, and its limit the *bound*.
 
-use super::result::{Ceiling, Comparison, Doubt};
-use crate::finding::Verdict;
+use super::result::{AmbiguousRequestCostGrowth, Comparison, CostGrowthUpperBound};
+use crate::finding::ReleaseVerdict;
 use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
 use crate::percent::{format_change, format_percent};
@@ -41,7 +41,7 @@ pub enum SlowdownCheckOutcome<'a> {
     TooFew,
     /// Cannot tell: the cost of one kind of request grew evenly in all its functions. That may mean slower code, or only that there are
     /// more such requests.
-    InDoubt(&'a Doubt),
+    InDoubt(&'a AmbiguousRequestCostGrowth),
     /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
 }
@@ -62,7 +62,7 @@ impl SlowdownCheckOutcome<'_> {
     }
 }
 
-impl Ceiling {
+impl CostGrowthUpperBound {
     /// Derives an upper bound for the growth in cost from the result of a statistical test. `lasting_error` is the part of the standard
     /// error that more profiles would not reduce.
     pub(super) fn from_test(result: TestResult, lasting_error: f64, confidence: f64) -> Self {
@@ -90,7 +90,7 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
 impl Comparison {
     /// Returns the first regression that adds more than `max_growth_fraction`, if any. `max_growth_fraction` is a fraction of the
     /// baseline's total cost.
-    pub fn find_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveSlowdown<'_>> {
+    pub fn find_cost_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveSlowdown<'_>> {
         let functions: Vec<(&String, f64)> = match &self.regressions {
             Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
             None => self.list_growth_of_older_server(),
@@ -104,7 +104,8 @@ impl Comparison {
     }
 
     fn list_growth_of_older_server(&self) -> Vec<(&String, f64)> {
-        let lead = self.release.iter().filter(|it| it.verdict == Verdict::Fail).map(|it| (&it.function, it.growth));
+        let lead =
+            self.release.iter().filter(|it| it.verdict == ReleaseVerdict::Fail).map(|it| (&it.function, it.growth));
         let untested = self.functions.iter().map(|it| (&it.function, it.same_work.change));
         let rows = self.changed.iter().map(|it| (&it.function, it.same_work.change)).chain(untested);
         lead.chain(rows.filter(|it| self.release.iter().all(|release| !release.explained.contains(it.0)))).collect()
@@ -112,8 +113,8 @@ impl Comparison {
 
     /// Decides whether the candidate is slower than a CI check allows. `max_growth_fraction` is the allowed growth, as a fraction of the
     /// baseline's total cost.
-    pub fn check_growth_limit(&self, max_growth_fraction: f64) -> SlowdownCheckOutcome<'_> {
-        if let Some(failure) = self.find_growth_above(max_growth_fraction) {
+    pub fn check_cost_growth_limit(&self, max_growth_fraction: f64) -> SlowdownCheckOutcome<'_> {
+        if let Some(failure) = self.find_cost_growth_above(max_growth_fraction) {
             return SlowdownCheckOutcome::Slower(failure);
         }
         if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth_fraction) {
@@ -138,7 +139,7 @@ impl Comparison {
 
     /// Describes in a few sentences whether the cost grew by more than `max_growth_fraction`, a fraction of the baseline's total.
     /// `quote_function_name` escapes function names for the output format.
-    pub fn describe_growth_check(
+    pub fn describe_cost_growth_check(
         &self,
         max_growth_fraction: f64,
         quote_function_name: impl Fn(&str) -> String,
@@ -146,7 +147,7 @@ impl Comparison {
         let most = format_percent(max_growth_fraction);
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
-        let outcome = match self.check_growth_limit(max_growth_fraction) {
+        let outcome = match self.check_cost_growth_limit(max_growth_fraction) {
             SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what = function.map_or_else(

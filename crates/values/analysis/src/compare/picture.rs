@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::result::{Change, Comparison};
+use super::result::{Comparison, FunctionCostChange};
 use crate::percent::format_change;
 
 /// Maximum number of bars.
@@ -52,7 +52,12 @@ impl Comparison {
     }
 }
 
-fn draw_bar(out: &mut String, top: f64, Change { function, same_work, .. }: &Change, to_x: impl Fn(f64) -> f64) {
+fn draw_bar(
+    out: &mut String,
+    top: f64,
+    FunctionCostChange { function, same_work, .. }: &FunctionCostChange,
+    to_x: impl Fn(f64) -> f64,
+) {
     let [zero, tip, low, high] = [0.0, same_work.change, same_work.low, same_work.high].map(to_x);
     let colour = if same_work.change > 0.0 { GREW } else { SHRANK };
     let base = top + 17.0;
@@ -72,7 +77,7 @@ fn draw_bar(out: &mut String, top: f64, Change { function, same_work, .. }: &Cha
         "<path d=\"M{low:.1} {middle}H{high:.1}M{low:.1} {0}v8M{high:.1} {0}v8\" stroke=\"#000000\" fill=\"none\"/>",
         middle - 4.0
     );
-    let value = format!("{:+.2} ({})", same_work.change * 100.0, same_work.format_relative());
+    let value = format!("{:+.2} ({})", same_work.change * 100.0, same_work.format_relative_change());
     write_text(out, [WIDTH - 12.0, base], RIGHT_ALIGNED, &value);
     out.push_str("</g>\n");
 }

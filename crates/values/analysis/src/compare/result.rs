@@ -1,19 +1,19 @@
 //! The response of `POST /api/v1/compare`.
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Verdict;
-use crate::judge::explanation::Explanation;
-use crate::judge::objection::Objection;
-use crate::reading::{Note, Reading};
+use crate::finding::ReleaseVerdict;
+use crate::judge::explanation::CostGrowthExplanation;
+use crate::judge::objection::NonRegressionReason;
+use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
 
 /// The totals of the baseline or of the candidate of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Side")]
-pub struct Side {
+pub struct BaselineOrCandidateTotals {
     /// Number of profiles.
     pub profiles: usize,
     /// The sum of all sample values. It wraps around on overflow.
@@ -21,7 +21,7 @@ pub struct Side {
     /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
     /// The cost of these profiles as a rate (such as CPU cores) or as an average (such as bytes in use).
-    pub reading: Reading,
+    pub reading: AggregatedProfileValue,
     /// The cost that was compared. It is that of all processes together, unless the comparison has `per_process` or `per_profile` set.
     pub value: f64,
     /// `value` formatted for display.
@@ -33,9 +33,9 @@ pub struct Side {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "ReleaseJudgement")]
-pub struct ReleaseJudgement {
+pub struct RegressionVerdictOnCandidate {
     /// `pass` or `fail`.
-    pub verdict: Verdict,
+    pub verdict: ReleaseVerdict,
     /// The function that best explains the regression. Empty if the verdict is `pass`.
     pub function: String,
     /// A description of the additional cost, written to follow the name of the function in a sentence.
@@ -43,7 +43,7 @@ pub struct ReleaseJudgement {
     /// The additional cost as a fraction of the baseline's total.
     pub growth: f64,
     /// The likely cause of the additional cost.
-    pub explanation: Explanation,
+    pub explanation: CostGrowthExplanation,
     /// The names of the functions that cost more but are not regressions. [`Comparison::excused`] gives the reasons.
     pub explained: Vec<String>,
 }
@@ -51,7 +51,7 @@ pub struct ReleaseJudgement {
 /// How the cost of a function changed for the same work, that is, after correcting for more or fewer requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SameWork")]
-pub struct SameWork {
+pub struct CostChangeAtEqualLoad {
     /// The change as a fraction of the baseline's total.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many
@@ -75,7 +75,7 @@ pub struct SameWork {
 /// the baseline or of the candidate.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Change")]
-pub struct Change {
+pub struct FunctionCostChange {
     /// Name of the function.
     pub function: String,
     /// The function's share of the baseline's total.
@@ -96,7 +96,7 @@ pub struct Change {
     /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
     /// The change of the function's cost after correcting for more or fewer requests. The statistical test applies to this change.
-    pub same_work: SameWork,
+    pub same_work: CostChangeAtEqualLoad,
 }
 
 /// A function that could not be tested because there are too few profiles.
@@ -111,12 +111,12 @@ pub struct UntestedFunction {
     /// A sentence that explains why the function was not tested.
     pub reason: String,
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: SameWork,
+    pub same_work: CostChangeAtEqualLoad,
 }
 
 /// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub struct FunctionShares {
+pub struct FunctionSharesOfTotalCost {
     /// Name of the function.
     pub function: String,
     /// The function's self cost (without callees) as a share of the total, in the baseline and in the candidate.
@@ -125,13 +125,13 @@ pub struct FunctionShares {
     /// The share of the function's cost including callees, in the baseline and in the candidate.
     pub total: [f64; 2],
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: SameWork,
+    pub same_work: CostChangeAtEqualLoad,
 }
 
 /// A function whose cost grew, and whose growth counts as a regression.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Grown")]
-pub struct Grown {
+pub struct RegressedFunction {
     /// Name of the function.
     pub function: String,
     /// The growth of the function's self cost or of its cost including callees, as a fraction of the baseline's total cost.
@@ -139,23 +139,23 @@ pub struct Grown {
     /// The likely cause of the growth. Only the first entry of the comparison's `regressions` can have it. It is left out if the
     /// comparison's verdict, `release`, already reports that function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub explanation: Option<Explanation>,
+    pub explanation: Option<CostGrowthExplanation>,
 }
 
 /// A function that costs more, but is not a regression.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Excused")]
-pub struct Excused {
+pub struct CostlierFunctionWithoutRegression {
     /// Name of the function.
     pub function: String,
     /// Why the growth does not count as a regression.
-    pub objection: Objection,
+    pub objection: NonRegressionReason,
 }
 
 /// A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Doubt")]
-pub struct Doubt {
+pub struct AmbiguousRequestCostGrowth {
     /// The function that handles these requests.
     pub function: String,
     /// The additional cost of this kind of request, as a fraction of the baseline's total cost. Growth that the other requests show too is
@@ -170,7 +170,7 @@ pub struct Doubt {
 /// cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Ceiling")]
-pub struct Ceiling {
+pub struct CostGrowthUpperBound {
     /// The measured change in cost. If the baseline and the candidate are known to have had the same load, it is the change of the total
     /// cost. Otherwise it is the change of the function that may have grown most.
     pub change: f64,
@@ -185,7 +185,7 @@ pub struct Ceiling {
 /// costs all changed by the same factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WorkChange")]
-pub struct WorkChange {
+pub struct EstimatedRequestCountChange {
     /// The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
@@ -198,7 +198,7 @@ pub struct WorkChange {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Suspicion")]
-pub struct Suspicion {
+pub struct SuspectedRegression {
     /// The function whose cost grew.
     pub function: String,
     /// The growth as a fraction of the baseline's total cost. It is corrected for more or fewer requests, unless the comparison's
@@ -207,7 +207,7 @@ pub struct Suspicion {
     /// The growth formatted for display.
     pub text: String,
     /// The likely cause of the growth.
-    pub explanation: Explanation,
+    pub explanation: CostGrowthExplanation,
     /// Whether there were enough profiles for a test.
     pub is_tested: bool,
     /// How many times as many profiles would be needed to confirm or dismiss the growth. `None` if the growth was not tested, or if more
@@ -226,7 +226,7 @@ pub struct Comparison {
     /// The result in a few sentences. It contains names from the profiles.
     pub summary: String,
     /// Which cost of each function was compared: its self cost (`own`), or its cost including callees (`total`).
-    pub by: FunctionValue,
+    pub by: SelfOrTotalValue,
     /// The confidence level. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
     /// Whether the baseline and the candidate are known to have had the same load, as in a benchmark.
@@ -238,9 +238,9 @@ pub struct Comparison {
     /// The unit of the costs in this result (the fields `value` and `amount`), such as `cores`.
     pub value_unit: String,
     /// The profiles before the change.
-    pub baseline: Side,
+    pub baseline: BaselineOrCandidateTotals,
     /// The profiles after the change.
-    pub candidate: Side,
+    pub candidate: BaselineOrCandidateTotals,
     /// The relative change of the total cost. `None` if the baseline or the candidate has no profiles, or if the baseline has no cost.
     /// `work_change` and `same_work_change` are then `None` too.
     pub total_change: Option<f64>,
@@ -251,7 +251,7 @@ pub struct Comparison {
     pub same_work_change: Option<f64>,
     /// The estimated change in the number of requests or jobs, with its confidence interval. `None` if the profiles do not support an
     /// estimate, or if `same_load` is set.
-    pub work: Option<WorkChange>,
+    pub work: Option<EstimatedRequestCountChange>,
     /// How much of `same_work_change` is confirmed: the part that comes from functions whose change is statistically significant.
     pub confirmed_change: Option<f64>,
     /// The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
@@ -262,12 +262,12 @@ pub struct Comparison {
     pub tested: usize,
     /// The functions with a statistically significant change, truncated to the limit. The largest change comes first, after correcting for
     /// more or fewer requests.
-    pub changed: Vec<Change>,
+    pub changed: Vec<FunctionCostChange>,
     /// Number of functions that changed, before truncation.
     pub changed_count: usize,
     /// The few largest differences that are not statistically significant, such as those caused by one unusual process
     /// or a burst.
-    pub uncertain: Vec<Change>,
+    pub uncertain: Vec<FunctionCostChange>,
     /// The functions that could not be tested, largest difference first, truncated to the limit.
     pub unjudged: Vec<UntestedFunction>,
     /// Number of functions that could not be tested, before truncation.
@@ -275,23 +275,23 @@ pub struct Comparison {
     /// Number of functions that were skipped because they cost too little.
     pub left_out: usize,
     /// If requested, all functions, largest difference first, truncated to the limit.
-    pub functions: Vec<FunctionShares>,
+    pub functions: Vec<FunctionSharesOfTotalCost>,
     /// The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If
     /// there were too few profiles for a test, their growth may be chance. Older servers do not send this list.
-    pub regressions: Option<Vec<Grown>>,
+    pub regressions: Option<Vec<RegressedFunction>>,
     /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
-    pub excused: Vec<Excused>,
+    pub excused: Vec<CostlierFunctionWithoutRegression>,
     /// The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests.
-    pub doubt: Option<Doubt>,
+    pub doubt: Option<AmbiguousRequestCostGrowth>,
     /// The largest growth that is not a proven regression, if it is worth mentioning.
-    pub suspicion: Option<Suspicion>,
+    pub suspicion: Option<SuspectedRegression>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.
-    pub ceiling: Option<Ceiling>,
+    pub ceiling: Option<CostGrowthUpperBound>,
     /// The verdict on the candidate. A failing verdict is set for a regression, unless the first function in `changed` that grew already
     /// describes that regression completely. A passing verdict is set only if two versions of a service are compared, and there are enough
     /// earlier profiles.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub release: Option<ReleaseJudgement>,
+    pub release: Option<RegressionVerdictOnCandidate>,
     /// Caveats that help to interpret the result.
-    pub notes: Vec<Note>,
+    pub notes: Vec<QueryResultCaveat>,
 }

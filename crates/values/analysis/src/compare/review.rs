@@ -6,28 +6,31 @@
 
 use std::ops::Range;
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 
 use super::function_tests::{FunctionTest, FunctionTests, PROFILES_MIN};
-use super::observations::ComparisonSetup;
+use super::observations::ComparisonRequestProperties;
 use super::order;
-use super::result::{Ceiling, Comparison, Excused, Grown, ReleaseJudgement, Suspicion};
+use super::result::{
+    Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, RegressedFunction,
+    RegressionVerdictOnCandidate, SuspectedRegression,
+};
 use super::summary::WORK_NOTED;
-use super::table::{ComparisonRowKind, ComparisonTable, OWN, TOTAL, position};
+use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL, position};
 use super::work::{Estimate, Work, WorkSource};
-use crate::amount::format_rate_or_amount;
-use crate::finding::Verdict;
+use crate::amount::format_rate_or_amount_with_unit;
+use crate::finding::ReleaseVerdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
-use crate::judge::explanation::Explanation;
-use crate::judge::growth::{CostGrowth, FleetUsage, describe_indirect_growth};
+use crate::judge::explanation::CostGrowthExplanation;
+use crate::judge::growth::{CostGrowth, FleetResourceUsage, describe_indirect_growth};
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
 use crate::judge::noise::ROBUST_COUNT_MIN;
-use crate::judge::objection::Objection;
+use crate::judge::objection::NonRegressionReason;
 use crate::judge::subject::MeasuredResource;
-use crate::reading::Measure;
+use crate::reading::AggregationMethod;
 
 /// A comparison gives a verdict on a release only if the baseline and the candidate each have at least this many seconds of profiles. In
 /// addition, the baseline and the older profiles that precede it must together cover twice that time.
@@ -40,7 +43,7 @@ const SUSPECT_SHARE: f64 = 0.5;
 
 /// Whether the baseline and the candidate are two versions of a service, and have enough profiles for a verdict on the release. The
 /// server's background check for regressions requires the same duration of profiles.
-pub(super) fn is_release(found: &Comparison, setup: &ComparisonSetup) -> bool {
+pub(super) fn is_release(found: &Comparison, setup: &ComparisonRequestProperties) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
@@ -55,17 +58,17 @@ pub(super) fn prepare_contrast<'a>(
     has_history: bool,
 ) -> Contrast<'a> {
     let mut slices: Vec<_> =
-        table.columns_of(ComparisonRowKind::History).chain(table.columns_of(ComparisonRowKind::Slice(0))).collect();
+        table.columns_of(ComparisonRowScope::History).chain(table.columns_of(ComparisonRowScope::Slice(0))).collect();
     // Drop the first time slice, because a process that is warming up does not show the usual mix of requests.
     slices.drain(..usize::from(slices.len() > PROFILES_MIN));
     let history = CostHistory::from_runs([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
     let side = |side: usize| {
         let reading = [&found.baseline.reading, &found.candidate.reading][side];
-        let per_process = match reading.measure == Measure::Rate && !found.per_profile {
+        let per_process = match reading.measure == AggregationMethod::Rate && !found.per_profile {
             true => reading.per_process / subject.to_display_rate(1.0).0,
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
-        let usage = FleetUsage { per_process, processes: reading.processes.max(1.0) };
+        let usage = FleetResourceUsage { per_process, processes: reading.processes.max(1.0) };
         ContrastSide::new(&table.columns[side], usage, || table.own_code.clone())
     };
     let occasion = ContrastPurpose::Comparison { same_load: found.same_load };
@@ -97,7 +100,8 @@ impl<'a> Review<'a, '_> {
         let mut regressions = self.list_regressions(regression.as_ref(), blamed);
         found.suspicion = self.find_suspicion(lead.as_ref(), found);
 
-        let pass = ReleaseJudgement { verdict: Verdict::Pass, ..ReleaseJudgement::default() };
+        let pass =
+            RegressionVerdictOnCandidate { verdict: ReleaseVerdict::Pass, ..RegressionVerdictOnCandidate::default() };
         if let Some(stated_by_row) =
             regression.take_if(|regression| !self.is_release && is_first_row(regression, found))
         {
@@ -108,8 +112,9 @@ impl<'a> Review<'a, '_> {
         // If the change in traffic is unknown, a higher cost could mean either slower code or more requests. The release then gets no
         // verdict, not even a pass.
         let can_pass = self.is_release && self.work.source != WorkSource::Unknown;
-        found.release =
-            regression.or(can_pass.then_some(pass)).map(|release| ReleaseJudgement { explained, ..release });
+        found.release = regression
+            .or(can_pass.then_some(pass))
+            .map(|release| RegressionVerdictOnCandidate { explained, ..release });
     }
 
     /// Returns the functions whose growth counts as a regression: one list for self costs, and one for costs including callees. The other
@@ -125,7 +130,9 @@ impl<'a> Review<'a, '_> {
                 match objection_to_all.or_else(|| self.object(estimate, found.same_load)) {
                     None => blamed[by].push(estimate),
                     Some(objection) if by == shown && found.excused.len() < LISTED_MAX => {
-                        found.excused.push(Excused { function: self.work.name(estimate), objection });
+                        found
+                            .excused
+                            .push(CostlierFunctionWithoutRegression { function: self.work.name(estimate), objection });
                     }
                     Some(_) => {}
                 }
@@ -134,8 +141,12 @@ impl<'a> Review<'a, '_> {
         blamed
     }
 
-    fn list_regressions(&self, lead: Option<&ReleaseJudgement>, blamed: [Vec<Estimate>; 2]) -> Vec<Grown> {
-        let mut listed = Vec::from_iter(lead.map(|lead| Grown {
+    fn list_regressions(
+        &self,
+        lead: Option<&RegressionVerdictOnCandidate>,
+        blamed: [Vec<Estimate>; 2],
+    ) -> Vec<RegressedFunction> {
+        let mut listed = Vec::from_iter(lead.map(|lead| RegressedFunction {
             function: lead.function.clone(),
             growth: lead.growth,
             explanation: None,
@@ -145,7 +156,11 @@ impl<'a> Review<'a, '_> {
         for mut estimates in blamed {
             estimates.sort_by(order);
             for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
-                let grown = Grown { function: self.work.name(estimate), growth: estimate.change(), explanation: None };
+                let grown = RegressedFunction {
+                    function: self.work.name(estimate),
+                    growth: estimate.change(),
+                    explanation: None,
+                };
                 if !listed.iter().any(|known| known.function == grown.function && known.growth >= grown.growth) {
                     listed.push(grown);
                 }
@@ -156,11 +171,11 @@ impl<'a> Review<'a, '_> {
 
     /// Returns a reason to treat none of the grown functions as a regression, if there is one. There are two such reasons: the change in
     /// traffic is unknown, or all functions grew by the same factor.
-    fn object_to_all(&self, found: &Comparison) -> Option<Objection> {
+    fn object_to_all(&self, found: &Comparison) -> Option<NonRegressionReason> {
         let total_change = found.total_change?;
         match self.work.source {
             WorkSource::Controls => None,
-            WorkSource::Unknown => Some(Objection::UnclearWork),
+            WorkSource::Unknown => Some(NonRegressionReason::UnclearWork),
             // An even growth of all functions may come from a slower machine, and is then not a regression. There are two exceptions. If
             // the total cost has not changed significantly, only single functions can fail a CI check, so ignoring them would let a real
             // regression pass. And if there is new code, a slower machine cannot explain it.
@@ -171,7 +186,8 @@ impl<'a> Review<'a, '_> {
                 let growth =
                     CostGrowth { actual: columns[1].total(), expected: columns[1].total() / (1.0 + total_change) };
                 let all_paths = [self.work.table.call_paths.subtree(0)];
-                (total_change > 0.0 && grew_evenly(&all_paths, columns, growth, 0.75)).then_some(Objection::AllAlike)
+                (total_change > 0.0 && grew_evenly(&all_paths, columns, growth, 0.75))
+                    .then_some(NonRegressionReason::AllAlike)
             }
         }
     }
@@ -201,7 +217,7 @@ impl<'a> Review<'a, '_> {
     }
 
     /// Returns the first reason for which the growth of a function is not a regression, if there is one.
-    fn object(&self, estimate: Estimate, same_load: bool) -> Option<Objection> {
+    fn object(&self, estimate: Estimate, same_load: bool) -> Option<NonRegressionReason> {
         let (contrast, _) = self.contrast?;
         let suspect = self.to_suspect(estimate)?;
         let SuspectFunction { function, growth } = suspect;
@@ -227,11 +243,11 @@ impl<'a> Review<'a, '_> {
                 && contrast.has_faster_neighbour(function, growth.actual / growth.expected, dominant)
                 && !growth.is_new()
         };
-        let objections: [(Objection, &dyn Fn() -> bool); 4] = [
-            (Objection::Replaced, &|| contrast.is_replaced(&suspect)),
-            (Objection::Moved, &|| (self.is_release || is_in_new_paths) && contrast.has_moved(&suspect)),
-            (Objection::Outweighed, &is_outweighed),
-            (Objection::FasterNeighbour, &has_faster_neighbour),
+        let objections: [(NonRegressionReason, &dyn Fn() -> bool); 4] = [
+            (NonRegressionReason::Replaced, &|| contrast.is_replaced(&suspect)),
+            (NonRegressionReason::Moved, &|| (self.is_release || is_in_new_paths) && contrast.has_moved(&suspect)),
+            (NonRegressionReason::Outweighed, &is_outweighed),
+            (NonRegressionReason::FasterNeighbour, &has_faster_neighbour),
         ];
         objections.into_iter().find(|(_, applies)| applies()).map(|(objection, _)| objection)
     }
@@ -260,10 +276,14 @@ impl<'a> Review<'a, '_> {
     }
 
     fn format_amount(&self, fraction: f64, found: &Comparison) -> String {
-        format!("{}{}", format_rate_or_amount(fraction * self.whole, &found.value_unit), found.amount_suffix())
+        format!(
+            "{}{}",
+            format_rate_or_amount_with_unit(fraction * self.whole, &found.value_unit),
+            found.amount_scope_suffix()
+        )
     }
 
-    fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<ReleaseJudgement> {
+    fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdictOnCandidate> {
         let (_, subject) = self.contrast?;
         let growth = self.to_estimate(lead.measured.function)?.change();
         let amount = self.format_amount(growth, found);
@@ -271,8 +291,8 @@ impl<'a> Review<'a, '_> {
             true => lead.measured.growth.describe(subject, &amount),
             false => describe_indirect_growth(&amount),
         };
-        Some(ReleaseJudgement {
-            verdict: Verdict::Fail,
+        Some(RegressionVerdictOnCandidate {
+            verdict: ReleaseVerdict::Fail,
             function: self.name_in_profiles(lead.function),
             detail,
             growth,
@@ -318,12 +338,14 @@ impl<'a> Review<'a, '_> {
 
     /// Returns the largest growth of a function that is suspicious, but is not proven to be a regression. `regression` is the proven
     /// regression, if there is one. Returns `None` if that regression is larger, or already includes the suspicious growth.
-    fn find_suspicion(&self, regression: Option<&LeadFunction<'_>>, found: &Comparison) -> Option<Suspicion> {
+    fn find_suspicion(&self, regression: Option<&LeadFunction<'_>>, found: &Comparison) -> Option<SuspectedRegression> {
         found.total_change?;
         let (contrast, _) = self.contrast?;
         let lead = self.choose_lead(&self.list_unproven(found))?;
         // If all code grew evenly, `main` has all of the growth, and naming it would not help.
-        if self.object_to_all(found) == Some(Objection::AllAlike) && !contrast.is_inner_own_code(lead.function) {
+        if self.object_to_all(found) == Some(NonRegressionReason::AllAlike)
+            && !contrast.is_inner_own_code(lead.function)
+        {
             return None;
         }
         // If there were too few profiles to test any function, the summary already names the function with the largest difference. Do not
@@ -346,7 +368,7 @@ impl<'a> Review<'a, '_> {
         let tests = &self.tests[TOTAL];
         let test = tests.tested.iter().find(|test| test.estimate.function == estimate.function);
         let level = (1.0 - found.confidence) / tests.tested.len().max(1) as f64;
-        (growth > 0.0).then(|| Suspicion {
+        (growth > 0.0).then(|| SuspectedRegression {
             function,
             growth,
             text: format!("+{}", self.format_amount(growth, found)),
@@ -358,7 +380,7 @@ impl<'a> Review<'a, '_> {
 
     /// Returns an upper bound for a regression that noise could be hiding. Each function's growth has a confidence interval, and the bound
     /// is the highest upper end of these intervals.
-    pub(super) fn find_ceiling(&self, found: &Comparison) -> Option<Ceiling> {
+    pub(super) fn find_ceiling(&self, found: &Comparison) -> Option<CostGrowthUpperBound> {
         let reach = |test: &FunctionTest| test.result.difference + 2.0 * test.result.error;
         let mut tests = Vec::from_iter(&self.tests[TOTAL].tested);
         tests.sort_by(|left, right| reach(right).total_cmp(&reach(left)));
@@ -369,18 +391,18 @@ impl<'a> Review<'a, '_> {
             has_grown && self.object(test.estimate, found.same_load).is_some()
         };
         let highest = tests.into_iter().find(|test| !is_excused(test))?;
-        Some(Ceiling::from_test(highest.result, highest.lasting_error, found.confidence))
+        Some(CostGrowthUpperBound::from_test(highest.result, highest.lasting_error, found.confidence))
     }
 }
 
 /// Whether the summary can omit a separate sentence about `regression`. It can if the first function that grew in `found.changed` is the
 /// regressed function, and its row already shows the whole growth.
-fn is_first_row(regression: &ReleaseJudgement, found: &Comparison) -> bool {
+fn is_first_row(regression: &RegressionVerdictOnCandidate, found: &Comparison) -> bool {
     let mut rows =
-        found.changed.iter().filter(|row| found.by == FunctionValue::Own || row.function == regression.function);
+        found.changed.iter().filter(|row| found.by == SelfOrTotalValue::Own || row.function == regression.function);
     let Some(first) = rows.find(|row| row.same_work.change > 0.0) else { return false };
     first.function == regression.function
         && first.same_work.change >= (1.0 - WORK_NOTED) * regression.growth
-        && regression.explanation == Explanation::default()
+        && regression.explanation == CostGrowthExplanation::default()
         && found.work_change.is_some()
 }

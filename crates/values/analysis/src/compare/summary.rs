@@ -3,17 +3,20 @@
 //! The summary states the change of the total cost, then the change in traffic, and then the cost corrected for traffic. Any growth that is
 //! not proven comes last.
 
-use flamelake_model::function_series::FunctionValue;
+use flamelake_model::function_series::SelfOrTotalValue;
 
 use super::outcome::ExcessiveSlowdown;
-use super::result::{Comparison, Grown, ReleaseJudgement, SameWork, Side, Suspicion, WorkChange};
-use crate::finding::Verdict;
-use crate::judge::explanation::Explanation;
+use super::result::{
+    BaselineOrCandidateTotals, Comparison, CostChangeAtEqualLoad, EstimatedRequestCountChange, RegressedFunction,
+    RegressionVerdictOnCandidate, SuspectedRegression,
+};
+use crate::finding::ReleaseVerdict;
+use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::describe_doubt;
-use crate::judge::objection::Objection;
-use crate::judge::runtime_work::RuntimeWork;
+use crate::judge::objection::NonRegressionReason;
+use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::percent::{NEGLIGIBLE_FRACTION, format_change, format_percent};
-use crate::reading::Note;
+use crate::reading::QueryResultCaveat;
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
@@ -29,9 +32,9 @@ const PROFILES_FACTOR_MAX: f64 = 100.0;
 /// The summary does not mention relative changes of traffic or cost that are below this fraction.
 pub(super) const WORK_NOTED: f64 = 0.05;
 
-impl SameWork {
+impl CostChangeAtEqualLoad {
     /// Formats the change of a function's cost relative to that function's cost in the baseline: `+30 %`, `new` or `gone`.
-    pub fn format_relative(&self) -> String {
+    pub fn format_relative_change(&self) -> String {
         match self.relative {
             None => "new".to_owned(),
             Some(..=-1.0) => "gone".to_owned(),
@@ -57,7 +60,10 @@ impl Comparison {
         let doubt = self.doubt.as_ref().map(|it| describe_doubt(&quote_name(&it.function), it.relative));
         let suspicion = self.suspicion.as_ref().map(|suspicion| self.state_suspicion(suspicion, &quote_name));
 
-        if let Some(ReleaseJudgement { verdict: Verdict::Fail, function, detail, explanation, .. }) = &self.release {
+        if let Some(RegressionVerdictOnCandidate {
+            verdict: ReleaseVerdict::Fail, function, detail, explanation, ..
+        }) = &self.release
+        {
             let explanation = explanation.describe(function, &quote_name);
             // Mention the suspected regression before the proven one. A comparison has both only if the suspected one is larger.
             sentences.extend(suspicion);
@@ -74,8 +80,11 @@ impl Comparison {
         };
         sentences.extend(doubt.or_else(|| self.state_work()));
         sentences.extend(self.describe_cost(&quote_name).map(|cost| format!("{opening}, {cost}.")));
-        if let Some(Grown { function, explanation: Some(Explanation { place: Some(place), .. }), .. }) =
-            self.regressions.iter().flatten().next()
+        if let Some(RegressedFunction {
+            function,
+            explanation: Some(CostGrowthExplanation { place: Some(place), .. }),
+            ..
+        }) = self.regressions.iter().flatten().next()
         {
             sentences.push(format!("For {}, see {}.", quote_name(function), quote_name(&place.to_string())));
         }
@@ -103,7 +112,8 @@ impl Comparison {
     }
 
     fn state_work(&self) -> Option<String> {
-        let interval = |work: WorkChange| format!("{} to {}", format_change(work.low), format_change(work.high));
+        let interval =
+            |work: EstimatedRequestCountChange| format!("{} to {}", format_change(work.low), format_change(work.high));
         Some(match (self.work_change, self.work) {
             _ if self.same_load => return None,
             (Some(change), Some(work)) if work.high - work.low >= 2.0 * NEGLIGIBLE_FRACTION => {
@@ -115,8 +125,8 @@ impl Comparison {
         })
     }
 
-    fn state_suspicion(&self, suspicion: &Suspicion, quote: &impl Fn(&str) -> String) -> String {
-        let Suspicion { function, text, explanation, is_tested, profiles_factor, .. } = suspicion;
+    fn state_suspicion(&self, suspicion: &SuspectedRegression, quote: &impl Fn(&str) -> String) -> String {
+        let SuspectedRegression { function, text, explanation, is_tested, profiles_factor, .. } = suspicion;
         let measured = if self.work_change.is_none() { " as measured" } else { "" };
         let explanation = explanation.describe(function, quote);
         let growth = format!("The largest growth is in {}, {text}{measured}{explanation}.", quote(function));
@@ -162,18 +172,18 @@ impl Comparison {
 
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
-    pub fn find_blamed_function_mut(&mut self) -> Option<(&str, &mut Explanation)> {
+    pub fn find_blamed_function_mut(&mut self) -> Option<(&str, &mut CostGrowthExplanation)> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
-            (Some(ReleaseJudgement { verdict: Verdict::Fail, function, explanation, .. }), ..)
-            | (_, Some(Grown { function, explanation: Some(explanation), .. }), _)
-            | (.., Some(Suspicion { function, explanation, .. })) => Some((function.as_str(), explanation)),
+            (Some(RegressionVerdictOnCandidate { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
+            | (_, Some(RegressedFunction { function, explanation: Some(explanation), .. }), _)
+            | (.., Some(SuspectedRegression { function, explanation, .. })) => Some((function.as_str(), explanation)),
             _ => None,
         }
     }
 
     fn has_grown_alike(&self) -> bool {
-        self.excused.iter().any(|excused| excused.objection == Objection::AllAlike)
+        self.excused.iter().any(|excused| excused.objection == NonRegressionReason::AllAlike)
     }
 
     /// Whether what looks like more requests could instead be code that became slower everywhere. Profiles do not count requests, so both
@@ -187,13 +197,13 @@ impl Comparison {
 
     /// Whether the reported regression is caused by garbage collection.
     pub fn blames_garbage_collection(&self) -> bool {
-        self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(RuntimeWork::GarbageCollection))
+        self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(LanguageRuntimeActivity::GarbageCollection))
     }
 
     /// Adds a note on whether more allocations explain the growth of garbage collection. `allocations` is a comparison of the allocation
     /// profiles of the same baseline and candidate.
     pub fn add_garbage_collection_note(&mut self, allocations: &Self) {
-        let text = match (allocations.total_change, allocations.find_growth_above(WORK_NOTED)) {
+        let text = match (allocations.total_change, allocations.find_cost_growth_above(WORK_NOTED)) {
             (None, _) => return,
             (_, Some(ExcessiveSlowdown { function, growth })) => {
                 let place = function.map(|name| format!(" in {:?}", name.replace('"', "'"))).unwrap_or_default();
@@ -204,12 +214,12 @@ impl Comparison {
                     .to_owned()
             }
         };
-        self.notes.push(Note::new("allocations", text));
+        self.notes.push(QueryResultCaveat::new("allocations", text));
     }
 
     /// Returns the suffix that says what an amount refers to: ` per profile`, ` per pod` or ` for all pods`. It is empty if there is only
     /// one pod or profile.
-    pub fn amount_suffix(&self) -> &'static str {
+    pub fn amount_scope_suffix(&self) -> &'static str {
         let sides = [&self.baseline, &self.candidate];
         if self.per_profile {
             if sides.iter().any(|side| side.profiles > 1) { " per profile" } else { "" }
@@ -226,7 +236,7 @@ impl Comparison {
         let sides = [&self.baseline, &self.candidate];
         let [before, after] = sides.map(|side| side.reading.processes.round().max(1.0));
         let counts = format!("{after} against {before}");
-        let per_process = |side: &Side| side.reading.per_process;
+        let per_process = |side: &BaselineOrCandidateTotals| side.reading.per_process;
         match (self.per_profile, self.per_process, before == after) {
             (true, ..) if sides.iter().any(|side| side.profiles > 1) => " per profile".to_owned(),
             (true, ..) | (_, false, true) => String::new(),
@@ -270,8 +280,14 @@ impl Comparison {
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
             _ => format!("{side} costs {} more", format_percent(change)),
         };
-        let describe = |(name, change): &(&str, &SameWork)| {
-            format!("{} {} ({}{})", quote(name), change.format_relative(), change.text, self.amount_suffix())
+        let describe = |(name, change): &(&str, &CostChangeAtEqualLoad)| {
+            format!(
+                "{} {} ({}{})",
+                quote(name),
+                change.format_relative_change(),
+                change.text,
+                self.amount_scope_suffix()
+            )
         };
         let list = named.iter().map(describe).collect::<Vec<_>>().join(", ");
         Some(match (named.len(), count.saturating_sub(named.len())) {
@@ -286,8 +302,8 @@ impl Comparison {
 
     /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that
     /// changed, including those that are not returned.
-    fn choose_named(&self, change: f64) -> (Vec<(&str, &SameWork)>, usize) {
-        let mut all: Vec<(&str, &SameWork)> = match self.tested {
+    fn choose_named(&self, change: f64) -> (Vec<(&str, &CostChangeAtEqualLoad)>, usize) {
+        let mut all: Vec<(&str, &CostChangeAtEqualLoad)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
             _ => self.changed.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
         };
@@ -297,10 +313,10 @@ impl Comparison {
         if let Some(leader) = all.iter().position(|(_, one)| one.change * change > 0.0) {
             all[..=leader].rotate_right(1);
         }
-        if let (FunctionValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
+        if let (SelfOrTotalValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
             // All callers of a slower function grow by the same amount. The function itself is the one with the largest
             // relative growth.
-            let proportion = |one: &SameWork| one.relative.map_or(f64::INFINITY, f64::abs);
+            let proportion = |one: &CostChangeAtEqualLoad| one.relative.map_or(f64::INFINITY, f64::abs);
             all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
             all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));
             all.truncate(1);

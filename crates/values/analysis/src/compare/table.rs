@@ -4,8 +4,8 @@
 mod function_trie;
 
 use flamelake_model::frame_name::FrameName;
-use flamelake_model::function_series::FunctionValue;
-use flamelake_model::top_k::{CallPathUnion, TreeSet};
+use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::top_k::{CallPathUnion, CallTreeSet};
 use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use self::function_trie::{FunctionNumbers, FunctionTrie};
@@ -31,7 +31,7 @@ pub(super) const TOTAL: usize = 1;
 /// Says which profiles one row of a [`ComparisonTable`] covers: one time slice or one process. The number in a variant is 0 for the
 /// baseline, and 1 for the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ComparisonRowKind {
+pub enum ComparisonRowScope {
     /// One time slice from before the baseline. Such slices show how the service normally varies, and are added oldest first.
     History,
     /// One time slice of the baseline (0) or of the candidate (1). Slices are added oldest first.
@@ -62,7 +62,7 @@ pub struct ComparisonTable {
     pub(super) totals: [f64; 2],
     /// One entry per time slice or process that has samples. An entry holds which slice or process it is, the sample counts per call path,
     /// and the summed running time of the processes in milliseconds.
-    pub(super) rows: Vec<(ComparisonRowKind, CostColumn, i64)>,
+    pub(super) rows: Vec<(ComparisonRowScope, CostColumn, i64)>,
     /// The name, the self cost and the cost including callees of each function. The last entry combines all functions of the garbage
     /// collector.
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
@@ -82,21 +82,21 @@ pub struct ComparisonTable {
     pub(super) own_code: ApplicationFunctions,
 }
 
-pub(super) fn position(by: FunctionValue) -> usize {
-    if by == FunctionValue::Own { OWN } else { TOTAL }
+pub(super) fn position(by: SelfOrTotalValue) -> usize {
+    if by == SelfOrTotalValue::Own { OWN } else { TOTAL }
 }
 
 impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
     /// weight beside it. `usual_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
-    pub fn new(baseline_and_candidate: &[Vec<(TreeSet, f64)>; 2], usual_value_per_sample: f64) -> Self {
+    pub fn new(baseline_and_candidate: &[Vec<(CallTreeSet, f64)>; 2], usual_value_per_sample: f64) -> Self {
         let mut paths = CallPathUnion::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
         for (side, (trees, weight)) in
             (0..2).flat_map(|side| baseline_and_candidate[side].iter().map(move |part| (side, part)))
         {
-            let mut values = paths.add_tree_set(trees);
+            let mut values = paths.add_trees_and_list_self_values(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
             // Add up the integer values of each path before weighting them. Otherwise rounding would depend on how the profiles are
@@ -201,8 +201,9 @@ impl ComparisonTable {
 
     /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `process_running_ms` is the total running time of
     /// the processes in the row.
-    pub fn add_row(&mut self, row: ComparisonRowKind, call_trees: &[TreeSet], process_running_ms: i64) {
-        let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_tree_set(trees)));
+    pub fn add_row(&mut self, row: ComparisonRowScope, call_trees: &[CallTreeSet], process_running_ms: i64) {
+        let values =
+            Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees_and_list_self_values(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {
@@ -252,11 +253,11 @@ impl ComparisonTable {
         1.0 + branches.map(cost).sum::<f64>() / cost(0).max(f64::MIN_POSITIVE)
     }
 
-    pub(super) fn positions_of(&self, row: ComparisonRowKind) -> impl Iterator<Item = usize> {
+    pub(super) fn positions_of(&self, row: ComparisonRowScope) -> impl Iterator<Item = usize> {
         (0..self.rows.len()).filter(move |at| self.rows[*at].0 == row)
     }
 
-    pub(super) fn columns_of(&self, row: ComparisonRowKind) -> impl Iterator<Item = (&CostColumn, i64)> {
+    pub(super) fn columns_of(&self, row: ComparisonRowScope) -> impl Iterator<Item = (&CostColumn, i64)> {
         self.positions_of(row).map(|at| (&self.rows[at].1, self.rows[at].2))
     }
 }

@@ -68,12 +68,12 @@ impl SyntheticService {
         };
         let fleet =
             SimulatedFleet::flat(1, &names.iter().map(String::as_str).collect::<Vec<_>>(), [1, self.profiles], cost);
-        SimulatedFleet { measure: Measure::Sum, seconds: 1e-9, ..fleet }
+        SimulatedFleet { measure: AggregationMethod::Sum, seconds: 1e-9, ..fleet }
     }
 }
 
-const OPTIONS: CompareOptions = CompareOptions {
-    by: FunctionValue::Own,
+const OPTIONS: ProfileComparisonOptions = ProfileComparisonOptions {
+    by: SelfOrTotalValue::Own,
     confidence: 0.95,
     change_min: 0.0,
     limit: 1000,
@@ -81,7 +81,7 @@ const OPTIONS: CompareOptions = CompareOptions {
     all_functions: false,
 };
 
-fn compare(before: &SimulatedFleet, after: &SimulatedFleet, options: &CompareOptions) -> Comparison {
+fn compare(before: &SimulatedFleet, after: &SimulatedFleet, options: &ProfileComparisonOptions) -> Comparison {
     compare_fleets([before, after], options)
 }
 
@@ -113,7 +113,7 @@ fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
 
 /// Checks that at most 5 % of the comparisons of an unchanged service report any function.
 fn false_alarms(kind: &str, before: SyntheticService, after: SyntheticService) {
-    let alarms = rate(flamelake_testkit::iteration_count(200, 1_000), before, after, |comparison| {
+    let alarms = rate(flamelake_testkit::iteration_count_for_test_mode(200, 1_000), before, after, |comparison| {
         !comparison.changed.is_empty()
     });
     println!("false alarms, {kind}: {:.1} %", alarms * 100.0);
@@ -201,12 +201,12 @@ fn a_change_is_told_with_its_size() {
         "{first:?}"
     );
     assert!(same_work.low < share / 2.0 && share / 2.0 < same_work.high, "{first:?}");
-    let certain = compare(&before, &after, &CompareOptions { confidence: 0.999, ..OPTIONS });
+    let certain = compare(&before, &after, &ProfileComparisonOptions { confidence: 0.999, ..OPTIONS });
     assert_eq!(certain.changed_count, 1, "the others did not change");
-    let few = compare(&before, &after, &CompareOptions { change_min: 0.02, limit: 1, ..OPTIONS });
+    let few = compare(&before, &after, &ProfileComparisonOptions { change_min: 0.02, limit: 1, ..OPTIONS });
     assert_eq!((few.changed.len(), few.changed_count), (1, 1));
-    assert_eq!(compare(&before, &after, &CompareOptions { change_min: 0.03, ..OPTIONS }).changed_count, 0);
-    let by_total = compare(&before, &after, &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
+    assert_eq!(compare(&before, &after, &ProfileComparisonOptions { change_min: 0.03, ..OPTIONS }).changed_count, 0);
+    let by_total = compare(&before, &after, &ProfileComparisonOptions { by: SelfOrTotalValue::Total, ..OPTIONS });
     let caller = by_total.changed.iter().find(|change| change.function == "main").unwrap();
     assert!(caller.baseline == 1.0 && (caller.same_work.change - share / 2.0).abs() < 0.002, "{caller:?}");
 }
@@ -226,9 +226,14 @@ fn what_has_too_few_profiles_is_not_judged() {
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
     let table = ComparisonTable::new(&Default::default(), 1.0);
-    let nothing = super::compare([&ComparedProfileTotals::default(); 2], &table, &ComparisonSetup::default(), &OPTIONS);
+    let nothing = super::compare_baseline_with_candidate(
+        [&BaselineOrCandidateCosts::default(); 2],
+        &table,
+        &ComparisonRequestProperties::default(),
+        &OPTIONS,
+    );
     let summary = "Neither side has profiles.".to_owned();
-    let side = Side { text: "0".to_owned(), ..Side::default() };
+    let side = BaselineOrCandidateTotals { text: "0".to_owned(), ..BaselineOrCandidateTotals::default() };
     let baseline = side.clone();
     let candidate = side;
     assert_eq!(

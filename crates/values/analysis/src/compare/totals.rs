@@ -1,9 +1,9 @@
 //! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
-use super::observations::{ComparedProfileTotals, ComparisonSetup};
-use super::result::{Comparison, Side};
-use crate::amount::format_rate_or_amount;
-use crate::reading::{Measure, Note, Reading};
+use super::observations::{BaselineOrCandidateCosts, ComparisonRequestProperties};
+use super::result::{BaselineOrCandidateTotals, Comparison};
+use crate::amount::format_rate_or_amount_with_unit;
+use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
 /// Process counts that differ by less than this fraction are treated as equal.
 const PROCESSES_TOLERANCE: f64 = 0.01;
@@ -14,19 +14,19 @@ const LENGTH_TOLERANCE: f64 = 0.1;
 /// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
 /// functions yet.
 pub(super) fn compare_totals(
-    sides: [&ComparedProfileTotals; 2],
-    setup: &ComparisonSetup,
+    sides: [&BaselineOrCandidateCosts; 2],
+    setup: &ComparisonRequestProperties,
     same_load: bool,
 ) -> Comparison {
     let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
-    let present: Vec<&Reading> = readings.iter().filter(|reading| reading.profiles > 0).collect();
+    let present: Vec<&AggregatedProfileValue> = readings.iter().filter(|reading| reading.profiles > 0).collect();
     let has = |measure| present.iter().any(|reading| reading.measure == measure);
-    let is_state = has(Measure::Average);
+    let is_state = has(AggregationMethod::Average);
     let has_both = present.len() == 2;
     // A profile can cover a whole run of a program, such as a benchmark. Slower code then makes the run longer, but does not raise its cost
     // per second. So compare the sum per profile instead of the rate.
     let are_runs = same_load && sides.iter().all(|side| side.has_runs());
-    let per_profile = !is_state && (has(Measure::Sum) || are_runs);
+    let per_profile = !is_state && (has(AggregationMethod::Sum) || are_runs);
     let [before, after] = readings.each_ref().map(|reading| reading.processes);
     let per_process = match is_state {
         true => before.max(after) > 1.0 + PROCESSES_TOLERANCE,
@@ -49,17 +49,29 @@ pub(super) fn compare_totals(
         let profiles = reading.profiles as usize;
         let total = reading.sum;
         let name = sides[side].name.clone();
-        Side { profiles, total, name, reading, value, text: format_rate_or_amount(value, &value_unit) }
+        BaselineOrCandidateTotals {
+            profiles,
+            total,
+            name,
+            reading,
+            value,
+            text: format_rate_or_amount_with_unit(value, &value_unit),
+        }
     });
     let total_change = (has_both && baseline.value > 0.0).then(|| candidate.value.max(0.0) / baseline.value - 1.0);
     let mut notes = Vec::new();
     let [before, after] = readings.each_ref().map(|reading| reading.seconds);
-    if same_load && has_both && !is_state && !has(Measure::Sum) && (after - before).abs() > LENGTH_TOLERANCE * before {
+    if same_load
+        && has_both
+        && !is_state
+        && !has(AggregationMethod::Sum)
+        && (after - before).abs() > LENGTH_TOLERANCE * before
+    {
         let compared = match per_profile {
             true => "Each profile is taken as one run, so sums are compared.",
             false => "Costs per second are compared, so a run that only takes longer does not count.",
         };
-        notes.push(Note::new(
+        notes.push(QueryResultCaveat::new(
             "lengths_differ",
             format!("The profiles cover {before:.0} s and {after:.0} s. {compared}"),
         ));
@@ -70,7 +82,7 @@ pub(super) fn compare_totals(
             "A profile lasts {before:.2} s before and {after:.2} s after, but costs per second are compared. If each is a run of a benchmark, \
              give each a label of its own, such as run=1, so that longer runs count."
         );
-        notes.push(Note::new("durations_differ", text));
+        notes.push(QueryResultCaveat::new("durations_differ", text));
     }
     Comparison {
         same_load,

@@ -3,14 +3,14 @@
 
 use chrono::{DateTime, Datelike as _, Timelike as _};
 
-use super::{Checked, Finding, FindingState, Release, Verdict};
+use super::{Finding, FindingCheckProgress, FindingState, Release, ReleaseVerdict};
 use crate::amount::format_count_with_noun;
 use crate::markup::{format_code, format_words};
 use crate::money::Prices;
 
 impl Finding {
     /// Fills `cost_per_year` and `cost_text`.
-    pub fn set_price(&mut self, prices: &Prices) {
+    pub fn set_yearly_cost(&mut self, prices: &Prices) {
         let of_cores = prices.yearly_cost_of_cores(self.cores).filter(|_| self.cores > 0.0);
         let cost =
             of_cores.or_else(|| prices.yearly_cost_of_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
@@ -19,7 +19,7 @@ impl Finding {
     }
 }
 
-impl Checked {
+impl FindingCheckProgress {
     /// Returns a few sentences on how many releases and services were checked, and why the others were not.
     pub fn summarise(&self) -> String {
         if !self.enabled {
@@ -90,10 +90,10 @@ impl Release {
     /// configuration, so it is not escaped.
     pub fn to_markdown(&self, price_note: &str) -> String {
         let verdict = match self.verdict {
-            Verdict::Pending => "waiting for profiles",
-            Verdict::Pass => "no regression",
-            Verdict::Fail => "regression",
-            Verdict::NotJudged => "not judged",
+            ReleaseVerdict::Pending => "waiting for profiles",
+            ReleaseVerdict::Pass => "no regression",
+            ReleaseVerdict::Fail => "regression",
+            ReleaseVerdict::NotJudged => "not judged",
         };
         let mut blocks = vec![format!("### {} {}: {verdict}", format_code(&self.service), format_code(&self.version))];
         blocks.push(self.finding.as_ref().map_or_else(|| format_words(&self.reason), describe));
@@ -134,7 +134,7 @@ mod tests {
             cores: 2.0,
             ..Finding::default()
         };
-        finding.set_price(&Prices::new(0.0425, 0.0, "CHF"));
+        finding.set_yearly_cost(&Prices::new(0.0425, 0.0, "CHF"));
         let service = "@team".to_owned();
         let version = "2".to_owned();
         let previous_version = "1".to_owned();
@@ -142,7 +142,7 @@ mod tests {
             service,
             version,
             previous_version,
-            verdict: Verdict::Fail,
+            verdict: ReleaseVerdict::Fail,
             finding: Some(finding),
             ..Release::default()
         };

@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::package::is_script_file;
 use flamelake_model::stack_filter::FramePosition;
 
-use super::FunctionTable;
-use crate::amount::format_rate_or_amount;
-use crate::cost::{Cost, SelfAndTotalCost};
-use crate::overview::PlacedFunction;
-use crate::reading::{Note, Reading};
-use crate::report::{LineRow, Place};
+use super::FunctionCostTable;
+use crate::amount::format_rate_or_amount_with_unit;
+use crate::cost::{SampleCost, SelfAndTotalCost};
+use crate::overview::FunctionWithHottestLine;
+use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
+use crate::report::{LineRow, SourceFileLine};
 
 #[derive(Default)]
 struct LineCosts<'a> {
     start_line: i64,
     costs: SelfAndTotalCost,
-    inlined: BTreeMap<&'a str, Cost>,
+    inlined: BTreeMap<&'a str, SampleCost>,
 }
 
 /// The lines of one function, by file and line.
 type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
 
-impl FunctionTable {
+impl FunctionCostTable {
     fn positions(&self) -> impl Iterator<Item = (FramePosition<'_>, &SelfAndTotalCost)> {
         self.costs.iter().filter_map(|(name, costs)| Some((FramePosition::from_frame_name(name)?, costs)))
     }
@@ -41,13 +41,21 @@ impl FunctionTable {
     }
 
     /// Lists the lines of a function, with a note if they come from different versions of its file.
-    pub fn list_line_costs(&self, function: &str, total_cost: &Reading) -> (Vec<LineRow>, Option<Note>) {
+    pub fn list_line_costs(
+        &self,
+        function: &str,
+        total_cost: &AggregatedProfileValue,
+    ) -> (Vec<LineRow>, Option<QueryResultCaveat>) {
         let row = |((file, line), of): ((&str, i64), LineCosts<'_>)| LineRow {
-            place: Place { file: file.to_owned(), line },
+            place: SourceFileLine { file: file.to_owned(), line },
             start_line: of.start_line,
-            own: of.costs.own.to_amount(total_cost),
-            total: of.costs.total.to_amount(total_cost),
-            inlined: of.inlined.into_iter().map(|(name, cost)| (name.to_owned(), cost.to_amount(total_cost))).collect(),
+            own: of.costs.own.to_amount_with_share(total_cost),
+            total: of.costs.total.to_amount_with_share(total_cost),
+            inlined: of
+                .inlined
+                .into_iter()
+                .map(|(name, cost)| (name.to_owned(), cost.to_amount_with_share(total_cost)))
+                .collect(),
         };
         let own = self.positions().filter(|(at, _)| at.function == function && at.start_line > 0);
         let starts: BTreeSet<_> = own.map(|(at, _)| (at.file, at.start_line)).collect();
@@ -63,14 +71,14 @@ impl FunctionTable {
         let vague = at_start.map(|row| {
             let line = row.start_line;
             let text = format!("The function begins at line {line}. The cost there can be of any line that the profiler did not record.");
-            Note::new("lines_unknown", text)
+            QueryResultCaveat::new("lines_unknown", text)
         });
-        (rows, has_moved.then(|| Note::new("several_versions", text)).or(vague))
+        (rows, has_moved.then(|| QueryResultCaveat::new("several_versions", text)).or(vague))
     }
 
     /// Returns the hottest source line of each of the `max_functions` costliest functions. That is the line with the highest self cost.
     /// Ties are broken by the cost including callees.
-    pub fn find_hottest_lines(&self, max_functions: usize) -> BTreeMap<String, Place> {
+    pub fn find_hottest_line_per_function(&self, max_functions: usize) -> BTreeMap<String, SourceFileLine> {
         let mut places = Vec::new();
         for (function, lines) in self.by_function() {
             let cost: f64 = lines.values().map(|line| line.costs.total.value).sum();
@@ -81,28 +89,32 @@ impl FunctionTable {
     }
 
     /// Lists the `max_functions` functions with the highest self cost, each with its costliest source line.
-    pub fn list_functions_with_hottest_line(&self, max_functions: usize, value_unit: &str) -> Vec<PlacedFunction> {
+    pub fn list_functions_with_hottest_line(
+        &self,
+        max_functions: usize,
+        value_unit: &str,
+    ) -> Vec<FunctionWithHottestLine> {
         let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
         let mut functions =
             Vec::from_iter(self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)));
         functions.retain(|(value, ..)| *value > 0.0);
         functions.sort_by(|one, other| other.0.total_cmp(&one.0));
-        let describe = |(value, name, lines): (f64, &str, Lines<'_>)| PlacedFunction {
+        let describe = |(value, name, lines): (f64, &str, Lines<'_>)| FunctionWithHottestLine {
             function: name.to_owned(),
             place: find_hottest(&lines),
             value,
-            text: format_rate_or_amount(value, value_unit),
+            text: format_rate_or_amount_with_unit(value, value_unit),
         };
         functions.into_iter().take(max_functions).map(describe).collect()
     }
 }
 
-fn find_hottest(lines: &Lines<'_>) -> Option<Place> {
+fn find_hottest(lines: &Lines<'_>) -> Option<SourceFileLine> {
     let (&(file, line), of) =
         lines.iter().filter(|((file, _), _)| !file.is_empty()).min_by(|(_, one), (_, other)| {
             let one = one.costs;
             let other = other.costs;
             other.own.value.total_cmp(&one.own.value).then(other.total.value.total_cmp(&one.total.value))
         })?;
-    Some(Place { file: file.to_owned(), line: if line > 0 { line } else { of.start_line.max(0) } })
+    Some(SourceFileLine { file: file.to_owned(), line: if line > 0 { line } else { of.start_line.max(0) } })
 }

@@ -15,12 +15,12 @@ const SAMPLE: i64 = 10_000_000;
 /// The speed of the machine in each run, in percent.
 const SPEEDS: [i64; 6] = [100, 102, 99, 101, 98, 100];
 
-fn setup() -> BenchmarkCheckSetup {
-    BenchmarkCheckSetup {
+fn setup() -> BenchmarkCheckSettings {
+    BenchmarkCheckSettings {
         unit: "nanoseconds".to_owned(),
         profile_type: CPU.to_owned(),
         bound: 0.05,
-        ..BenchmarkCheckSetup::default()
+        ..BenchmarkCheckSettings::default()
     }
 }
 
@@ -101,7 +101,7 @@ fn added_and_removed_benchmarks_are_listed_and_not_judged() {
 #[test]
 fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
     let mut runs = read_recording("verdicts/uuid-base");
-    let rounds = flamelake_testkit::iteration_count(60, 400);
+    let rounds = flamelake_testkit::iteration_count_for_test_mode(60, 400);
     let fails = |seed: &u64| {
         runs.shuffle(&mut StdRng::seed_from_u64(*seed));
         let (old, new) = runs.split_at(runs.len() / 2);
@@ -127,7 +127,7 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
         filter.classify_code_origin("", FunctionSymbol { name, ..FunctionSymbol::default() }) == CodeOrigin::Own
     };
     let own_code = ApplicationFunctions::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
-    let report = compare_benchmark_runs(builds, &BenchmarkCheckSetup { own_code, ..setup() });
+    let report = compare_benchmark_runs(builds, &BenchmarkCheckSettings { own_code, ..setup() });
     assert_eq!(report.benchmarks[0].function, "github.com/sirupsen/logrus.looksValid");
 }
 
@@ -186,7 +186,7 @@ fn a_filter_that_drops_most_of_the_cost_is_in_the_headline() {
         let filter = |(run, kept): (BenchmarkRun, BenchmarkRun)| BenchmarkRun { filtered: kept.whole, ..run };
         Vec::from_iter(checkout("#.pb", tax).into_iter().zip(kept).map(filter))
     };
-    let text =
-        compare_benchmark_runs([build(100), build(175)], &BenchmarkCheckSetup { bound: 0.1, ..setup() }).to_markdown();
+    let text = compare_benchmark_runs([build(100), build(175)], &BenchmarkCheckSettings { bound: 0.1, ..setup() })
+        .to_markdown();
     assert!(text.starts_with("### Flamelake: not slower (the filter left out 92 % of the cost)\n"), "{text}");
 }

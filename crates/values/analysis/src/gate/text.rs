@@ -24,14 +24,14 @@ impl BenchmarkCheckReport {
         let Some(worst) = self.benchmarks.first() else {
             return "Cannot tell: the builds have no benchmark in common.".to_owned();
         };
-        let outcome = worst.comparison.describe_growth_check(self.bound, &quote_name);
+        let outcome = worst.comparison.describe_cost_growth_check(self.bound, &quote_name);
         if !self.has_several_benchmarks() {
             return outcome;
         }
         let count = |outcome: &str| self.benchmarks.iter().filter(|it| it.outcome == outcome).count();
         let all = format_count_with_noun(self.benchmarks.len(), "benchmark");
         let name = quote_name(&worst.name);
-        match worst.comparison.check_growth_limit(self.bound) {
+        match worst.comparison.check_cost_growth_limit(self.bound) {
             SlowdownCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
             SlowdownCheckOutcome::NotSlower(_) => {
                 let highs = self.benchmarks.iter().filter_map(|it| it.comparison.ceiling).map(|ceiling| ceiling.high);
@@ -45,7 +45,7 @@ impl BenchmarkCheckReport {
     }
 
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
-    pub fn describe_inputs(&self, quote_name: impl Fn(&str) -> String) -> Vec<String> {
+    pub fn describe_files_and_unjudged_benchmarks(&self, quote_name: impl Fn(&str) -> String) -> Vec<String> {
         let [old, new] = self.files;
         let mut facts =
             vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
@@ -86,7 +86,7 @@ impl BenchmarkCheckReport {
         if heading.is_some() {
             out += &self.write_rows();
         }
-        let _ = writeln!(out, "{}\n", self.describe_inputs(format_code).join(" "));
+        let _ = writeln!(out, "{}\n", self.describe_files_and_unjudged_benchmarks(format_code).join(" "));
         if let Some(worst) = worst {
             if heading.is_some() {
                 let _ = writeln!(out, "#### {}\n", format_code(&worst.name));
@@ -123,7 +123,7 @@ impl BenchmarkReport {
     /// Returns the outcome in a few words, for an allowed growth of `allowed_growth_fraction`. If noise prevents a decision, the text
     /// includes the largest growth that is still possible.
     pub fn describe_outcome(&self, allowed_growth_fraction: f64) -> String {
-        match self.comparison.check_growth_limit(allowed_growth_fraction) {
+        match self.comparison.check_cost_growth_limit(allowed_growth_fraction) {
             SlowdownCheckOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),
             outcome => outcome.name().to_owned(),
         }

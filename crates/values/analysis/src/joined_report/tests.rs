@@ -5,28 +5,29 @@ use flamelake_model::HOUR_MS;
 use super::*;
 
 /// The report of one hour. Each function is also a group, and is called by `main`. A profile covers ten seconds.
-fn piece(hour: i64, measure: Measure, profiles: u64, functions: &[(&str, f64)]) -> Report {
+fn piece(hour: i64, measure: AggregationMethod, profiles: u64, functions: &[(&str, f64)]) -> AggregatedProfileReport {
     let seconds = profiles as f64 * 10.0;
-    let sum = |value: f64| (value * if measure == Measure::Rate { seconds } else { profiles as f64 }) as i64;
-    let reading = |value: f64| Reading {
+    let sum = |value: f64| (value * if measure == AggregationMethod::Rate { seconds } else { profiles as f64 }) as i64;
+    let reading = |value: f64| AggregatedProfileValue {
         sum: sum(value),
         profiles,
         seconds,
         processes: 1.0,
         measure,
         value,
-        value_unit: if measure == Measure::Rate { "count/s" } else { "count" }.to_owned(),
-        ..Reading::default()
+        value_unit: if measure == AggregationMethod::Rate { "count/s" } else { "count" }.to_owned(),
+        ..AggregatedProfileValue::default()
     };
     let whole = functions.iter().map(|(_, value)| value).sum();
     let range = (hour * HOUR_MS, (hour + 1) * HOUR_MS - 1);
-    let mut report = Report::new(vec!["a:b:count:c:d".to_owned()], "count".to_owned(), range, reading(whole));
-    let amount = |value: f64| Amount::new(sum(value), value, &reading(whole));
-    let call = |depth, name: &str, value| CallRow {
+    let mut report =
+        AggregatedProfileReport::new(vec!["a:b:count:c:d".to_owned()], "count".to_owned(), range, reading(whole));
+    let amount = |value: f64| CostWithShareOfTotal::new(sum(value), value, &reading(whole));
+    let call = |depth, name: &str, value| CallerOrCalleeRow {
         depth,
         function: name.to_owned(),
         total: amount(value),
-        ..CallRow::default()
+        ..CallerOrCalleeRow::default()
     };
     report.timestamps = vec![range.0];
     report.series = vec![Some(whole)];
@@ -40,12 +41,12 @@ fn piece(hour: i64, measure: Measure, profiles: u64, functions: &[(&str, f64)]) 
         let labels = BTreeMap::from([("handler".to_owned(), name.to_owned())]);
         let series = vec![Some(value)];
         let sums = vec![Some(sum(value))];
-        report.groups.push(GroupRow { labels, reading: reading(value), share: 0.0, series, sums });
+        report.groups.push(LabelGroupRow { labels, reading: reading(value), share: 0.0, series, sums });
     }
     report
 }
 
-fn pieces(measure: Measure) -> [Report; 3] {
+fn pieces(measure: AggregationMethod) -> [AggregatedProfileReport; 3] {
     [
         piece(0, measure, 30, &[("serve", 12.0)]),
         piece(1, measure, 0, &[]),
@@ -55,8 +56,8 @@ fn pieces(measure: Measure) -> [Report; 3] {
 
 #[test]
 fn a_row_that_is_absent_from_a_piece_counts_as_zero() {
-    for (measure, sum) in [(Measure::Rate, 8_800), (Measure::Average, 880)] {
-        let all = join_reports(&pieces(measure), FunctionValue::Own, 9).unwrap();
+    for (measure, sum) in [(AggregationMethod::Rate, 8_800), (AggregationMethod::Average, 880)] {
+        let all = join_consecutive_reports(&pieces(measure), SelfOrTotalValue::Own, 9).unwrap();
         assert_eq!((all.total.value, all.total.sum, all.total.profiles, all.total.seconds), (22.0, sum, 40, 400.0));
         let functions: Vec<_> = all.functions.iter().map(|row| (row.function.as_str(), row.own.value)).collect();
         assert_eq!(functions, [("serve", 12.0), ("export", 10.0)]);
@@ -70,16 +71,19 @@ fn a_row_that_is_absent_from_a_piece_counts_as_zero() {
 
 #[test]
 fn a_step_can_be_longer_than_the_pieces() {
-    let pieces = pieces(Measure::Rate).map(|piece| Report { timestamps: vec![0], ..piece });
-    let all = join_reports(&pieces, FunctionValue::Total, 1).unwrap();
+    let pieces = pieces(AggregationMethod::Rate).map(|piece| AggregatedProfileReport { timestamps: vec![0], ..piece });
+    let all = join_consecutive_reports(&pieces, SelfOrTotalValue::Total, 1).unwrap();
     assert_eq!((all.series, all.sums), (vec![Some(22.0)], vec![Some(8_800)]));
     assert_eq!((all.functions.len(), all.functions_found, all.groups.len(), all.groups_found), (1, 2, 1, 2));
 }
 
 #[test]
 fn rates_and_sums_are_joined_as_sums() {
-    let pieces = [piece(0, Measure::Rate, 2, &[("serve", 3.0)]), piece(1, Measure::Sum, 1, &[("serve", 5.0)])];
-    let total = join_reports(&pieces, FunctionValue::Own, 9).unwrap().total;
-    assert_eq!((total.measure, total.value, total.text.as_str()), (Measure::Sum, 65.0, "65"));
-    assert_eq!(join_reports(&[], FunctionValue::Own, 9), None);
+    let pieces = [
+        piece(0, AggregationMethod::Rate, 2, &[("serve", 3.0)]),
+        piece(1, AggregationMethod::Sum, 1, &[("serve", 5.0)]),
+    ];
+    let total = join_consecutive_reports(&pieces, SelfOrTotalValue::Own, 9).unwrap().total;
+    assert_eq!((total.measure, total.value, total.text.as_str()), (AggregationMethod::Sum, 65.0, "65"));
+    assert_eq!(join_consecutive_reports(&[], SelfOrTotalValue::Own, 9), None);
 }

@@ -13,7 +13,7 @@ use flamelake_model::tree::Tree;
 use foldhash::{HashMap, HashMapExt, HashSet};
 
 use super::names::{is_overhead, stable_name};
-use super::runtime_work::{COLLECTOR, RuntimeWork};
+use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 
 /// A call path is kept if it has at least this fraction of the cost of either tree. The cost of a smaller path counts as self cost of its
 /// caller.
@@ -59,7 +59,7 @@ pub(crate) struct Function {
     pub(crate) paths: Vec<Range<usize>>,
     /// The depth of the function's outermost call.
     pub(crate) depth: usize,
-    pub(crate) work: Option<RuntimeWork>,
+    pub(crate) work: Option<LanguageRuntimeActivity>,
     /// Whether the name suggests that the function is the program's own code, and not a library.
     pub(crate) looks_own: bool,
 }
@@ -204,7 +204,7 @@ impl CallPaths {
         for (node, &(name, depth)) in names.iter().enumerate().skip(1) {
             let number = *self.numbers.entry(name.to_owned()).or_insert(self.functions.len());
             if number == self.functions.len() {
-                let work = RuntimeWork::from_function_name(name);
+                let work = LanguageRuntimeActivity::from_function_name(name);
                 let looks_own = is_application_code(name);
                 self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth, work, looks_own });
             }
@@ -219,13 +219,13 @@ impl CallPaths {
         }
         // Garbage collection is spread over several functions. Add one function for all of them, so that it is tested as a whole.
         if self.list_collectors().count() > 1 && !self.numbers.contains_key(COLLECTOR) {
-            let paths = self.paths_of(RuntimeWork::GarbageCollection);
+            let paths = self.paths_of(LanguageRuntimeActivity::GarbageCollection);
             self.numbers.insert(COLLECTOR.to_owned(), self.functions.len());
             self.functions.push(Function {
                 name: COLLECTOR.to_owned(),
                 paths,
                 depth: 1,
-                work: RuntimeWork::from_function_name(COLLECTOR),
+                work: LanguageRuntimeActivity::from_function_name(COLLECTOR),
                 looks_own: false,
             });
         }
@@ -307,7 +307,7 @@ impl CallPaths {
         self.function_of(node).map_or("", |function| &function.name)
     }
 
-    pub(crate) fn paths_of(&self, work: RuntimeWork) -> Vec<Range<usize>> {
+    pub(crate) fn paths_of(&self, work: LanguageRuntimeActivity) -> Vec<Range<usize>> {
         join_ranges(
             self.functions
                 .iter()
@@ -325,15 +325,15 @@ impl CallPaths {
             self.name(*node).strip_prefix("runtime.").is_some_and(|name| !["main", "goexit"].contains(&name))
         };
         let of_go = outermost.filter(is_runtime).map(|node| self.subtree(node));
-        let collector = self.paths_of(RuntimeWork::GarbageCollection);
-        join_ranges(of_go.chain(collector).chain(self.paths_of(RuntimeWork::Compilation)))
+        let collector = self.paths_of(LanguageRuntimeActivity::GarbageCollection);
+        join_ranges(of_go.chain(collector).chain(self.paths_of(LanguageRuntimeActivity::Compilation)))
     }
 
     /// Lists the individual functions that collect garbage, without the combined entry [`COLLECTOR`].
     pub(crate) fn list_collectors(&self) -> impl Iterator<Item = &Function> {
-        self.functions
-            .iter()
-            .filter(|function| function.work == Some(RuntimeWork::GarbageCollection) && function.name != COLLECTOR)
+        self.functions.iter().filter(|function| {
+            function.work == Some(LanguageRuntimeActivity::GarbageCollection) && function.name != COLLECTOR
+        })
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&Function> {

@@ -1,7 +1,7 @@
 //! A *contrast* holds two sets of profiles, the baseline and the candidate. It finds the functions that grew more than
 //! their *controls*, the call paths that serve the same requests and are presumed unchanged.
 //!
-//! Such a function is a regression only if no [`Objection`] applies to its additional cost.
+//! Such a function is a regression only if no [`NonRegressionReason`] applies to its additional cost.
 
 use std::cell::LazyCell;
 
@@ -9,17 +9,17 @@ use flamelake_model::package::{CodeOrigin, origin_of};
 
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::controls::{ExpectedCost, KindPart};
-use super::explanation::Explanation;
-use super::growth::{CostGrowth, FleetUsage, NoVerdictReason, format_rate};
+use super::explanation::CostGrowthExplanation;
+use super::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason, format_rate};
 use super::handlers::{Handlers, NEW_CODE_SHARE_MIN};
 use super::kinds::{CostHistory, WorkKind, learn_kinds};
 use super::lead::{LeadFinder, LeadFunction, OWN_CODE_SHARE_MIN, SuspectFunction};
 use super::moved::MovedCost;
 use super::noise::{Variance, WeightedLevels, quantile};
-use super::objection::Objection;
+use super::objection::NonRegressionReason;
 use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
-use super::runtime_work::{COLLECTOR, RuntimeWork};
+use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use super::subject::MeasuredResource;
 use crate::amount::format_count_with_noun;
 use crate::percent::format_change;
@@ -118,7 +118,7 @@ pub(crate) struct DetectedRegression {
     pub(crate) growth: CostGrowth,
     /// Further functions that cost more.
     pub(crate) others: Vec<String>,
-    pub(crate) explanation: Explanation,
+    pub(crate) explanation: CostGrowthExplanation,
     /// The measurements on which the verdict is based, in a few sentences.
     pub(crate) basis: String,
 }
@@ -126,7 +126,7 @@ pub(crate) struct DetectedRegression {
 /// The baseline or the candidate.
 pub(crate) struct ContrastSide<'a> {
     pub(crate) column: CostColumn,
-    pub(crate) usage: FleetUsage,
+    pub(crate) usage: FleetResourceUsage,
     /// The additional uncertainty of the costs because processes are still warming up after their start, as a relative variance.
     pub(crate) warm_up_variance: f64,
     /// The sample counts of a few individual processes. The list can be empty. It is loaded only if a function is suspected of a
@@ -141,7 +141,7 @@ impl<'a> ContrastSide<'a> {
     /// Creates a baseline or a candidate from its total sample counts, without the samples of individual processes.
     pub(crate) fn new(
         column: &CostColumn,
-        usage: FleetUsage,
+        usage: FleetResourceUsage,
         read_own_code: impl FnOnce() -> ApplicationFunctions + 'a,
     ) -> Self {
         Self {
@@ -392,7 +392,7 @@ impl<'a> Contrast<'a> {
         let may_borrow = match self.occasion {
             ContrastPurpose::Release { is_close, .. } => is_close,
             // Garbage collection serves no particular kind of request, so its expected cost must be estimated from the other code.
-            ContrastPurpose::Comparison { .. } => function.work == Some(RuntimeWork::GarbageCollection),
+            ContrastPurpose::Comparison { .. } => function.work == Some(LanguageRuntimeActivity::GarbageCollection),
             _ => false,
         };
         ExpectedCost::new(&function.paths, &self.kinds, self.columns(), may_borrow)
@@ -413,7 +413,7 @@ impl<'a> Contrast<'a> {
 
     /// Tests whether a function became more expensive. Returns its growth, or else the first reason why it is not a regression. Expensive
     /// checks come last, because they read the profiles of single processes.
-    fn test(&self, function: &'a Function, bar: Bar, least: f64) -> Result<SuspectFunction<'a>, Objection> {
+    fn test(&self, function: &'a Function, bar: Bar, least: f64) -> Result<SuspectFunction<'a>, NonRegressionReason> {
         let after = &self.sides[1].column;
         let expectation = self.expect(function);
         let growth_in = |column: &CostColumn| expectation.growth_in(&expectation.judged, column);
@@ -464,18 +464,26 @@ impl<'a> Contrast<'a> {
         let fades = || level(self.periods.last()) < (1.0 - SHOWN_FRACTION_MIN) * level(self.periods.first());
         let is_early = matches!(self.occasion, ContrastPurpose::Release { is_early: true, .. });
         let processes = &self.sides[1].processes;
-        let objections: [(Objection, &dyn Fn() -> bool); 11] = [
-            (Objection::TooSmall, &|| excess < least.max(bar.of_function * suspect.growth.expected)),
-            (Objection::Replaced, &|| self.is_replaced(&suspect)),
-            (Objection::ConstantWork, &is_constant),
-            (Objection::UnclearWork, &|| actual - expectation.cost_at_quantile(after, GENEROUS) < excess / 2.0),
-            (Objection::NotLasting, &|| !self.periods.iter().all(|period| shows(&period))),
-            (Objection::Moved, &|| self.moved.moved_into(function, &expectation.judged, after) > excess / 2.0),
-            (Objection::WarmUp, &|| is_early && (origin_of(&function.name) == CodeOrigin::Runtime || fades())),
-            (Objection::Noise, &|| is_noise(0.0)),
-            (Objection::FasterNeighbour, &|| self.has_faster_neighbour(function, actual / expected, DOMINANT_SHARE)),
-            (Objection::OddProcess, &|| processes.iter().filter(shows).count() * 4 < processes.len() * 3),
-            (Objection::Noise, &|| is_noise(of_process())),
+        let objections: [(NonRegressionReason, &dyn Fn() -> bool); 11] = [
+            (NonRegressionReason::TooSmall, &|| excess < least.max(bar.of_function * suspect.growth.expected)),
+            (NonRegressionReason::Replaced, &|| self.is_replaced(&suspect)),
+            (NonRegressionReason::ConstantWork, &is_constant),
+            (NonRegressionReason::UnclearWork, &|| {
+                actual - expectation.cost_at_quantile(after, GENEROUS) < excess / 2.0
+            }),
+            (NonRegressionReason::NotLasting, &|| !self.periods.iter().all(|period| shows(&period))),
+            (NonRegressionReason::Moved, &|| {
+                self.moved.moved_into(function, &expectation.judged, after) > excess / 2.0
+            }),
+            (NonRegressionReason::WarmUp, &|| {
+                is_early && (origin_of(&function.name) == CodeOrigin::Runtime || fades())
+            }),
+            (NonRegressionReason::Noise, &|| is_noise(0.0)),
+            (NonRegressionReason::FasterNeighbour, &|| {
+                self.has_faster_neighbour(function, actual / expected, DOMINANT_SHARE)
+            }),
+            (NonRegressionReason::OddProcess, &|| processes.iter().filter(shows).count() * 4 < processes.len() * 3),
+            (NonRegressionReason::Noise, &|| is_noise(of_process())),
         ];
         objections.into_iter().find(|(_, applies)| applies()).map_or(Ok(suspect), |(objection, _)| Err(objection))
     }

@@ -5,17 +5,17 @@ use flamelake_model::stack_filter::format_filter_term;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::runtime_work::{COLLECTOR, RuntimeWork};
-use crate::report::{LineRow, Place};
+use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
+use crate::report::{LineRow, SourceFileLine};
 
 /// The likely cause of a function's growth.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Explanation")]
-pub struct Explanation {
+pub struct CostGrowthExplanation {
     /// The activity of the language runtime that accounts for most of the function's additional cost, such as garbage collection. Not set
     /// if there is no such activity.
-    pub cause: Option<RuntimeWork>,
+    pub cause: Option<LanguageRuntimeActivity>,
     /// A new callee that has much of the additional cost. It can be empty.
     pub calls: String,
     /// The callee that the new one has replaced. It can be empty.
@@ -28,10 +28,10 @@ pub struct Explanation {
     pub called_by: String,
     /// The source line to look at. It is the line that calls the function named in `calls` or `spent_in`. If both are empty, it is the
     /// first line of the blamed function.
-    pub place: Option<Place>,
+    pub place: Option<SourceFileLine>,
 }
 
-impl Explanation {
+impl CostGrowthExplanation {
     /// Returns the callee that has the additional cost, or an empty string.
     fn callee(&self) -> &str {
         if self.calls.is_empty() { &self.spent_in } else { &self.calls }
@@ -49,7 +49,8 @@ impl Explanation {
     /// Sets `place` to the source line that is responsible for the growth. `lines` are the costs of the function's lines in the candidate.
     pub fn choose_source_line(&mut self, lines: &[LineRow]) {
         // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
-        if matches!(self.cause, Some(RuntimeWork::GarbageCollection | RuntimeWork::Compilation)) {
+        if matches!(self.cause, Some(LanguageRuntimeActivity::GarbageCollection | LanguageRuntimeActivity::Compilation))
+        {
             return;
         }
         let in_files = lines.iter().filter(|line| !line.place.file.is_empty());

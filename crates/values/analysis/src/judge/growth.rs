@@ -3,19 +3,19 @@
 use std::fmt;
 
 use super::subject::MeasuredResource;
-use crate::amount::format_rate_or_amount;
+use crate::amount::format_rate_or_amount_with_unit;
 use crate::percent::format_percent;
 
 /// The average resource usage of a set of processes within a time span.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct FleetUsage {
+pub struct FleetResourceUsage {
     /// The average usage of one process, such as CPU nanoseconds per second.
     pub per_process: f64,
     /// The average number of processes that ran at the same time.
     pub processes: f64,
 }
 
-impl FleetUsage {
+impl FleetResourceUsage {
     /// Returns the average usage of all processes together.
     pub fn total_of_all_processes(self) -> f64 {
         self.per_process * self.processes
@@ -80,7 +80,7 @@ pub(crate) fn describe_indirect_growth(amount: &str) -> String {
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.
 pub(crate) fn format_rate(subject: MeasuredResource, per_second: f64) -> String {
     let (amount, unit) = subject.to_display_rate(per_second);
-    format_rate_or_amount(amount, unit)
+    format_rate_or_amount_with_unit(amount, unit)
 }
 
 /// Returns a sentence saying that all code below the request handler `handler` grew by `fraction`.

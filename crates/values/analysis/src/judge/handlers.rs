@@ -13,7 +13,7 @@ use super::controls::Controls;
 use super::growth::CostGrowth;
 use super::kinds::WorkKind;
 use super::replaced::Replacements;
-use super::runtime_work::RuntimeWork;
+use super::runtime_work::LanguageRuntimeActivity;
 
 /// A call with at least this fraction of the program's cost, not counting garbage collection, is a *dispatcher*, such as a main loop. It
 /// distributes requests to handlers, and is not itself a handler.
@@ -39,7 +39,7 @@ pub(crate) struct Handlers {
 
 impl Handlers {
     pub(crate) fn find(call_paths: &CallPaths, before: &CostColumn) -> Self {
-        let collector = call_paths.paths_of(RuntimeWork::GarbageCollection);
+        let collector = call_paths.paths_of(LanguageRuntimeActivity::GarbageCollection);
         let least = DISPATCHER_SHARE * (before.total() - before.cost_of_paths(&collector));
         let is_own = |node: usize| call_paths.function_of(node).is_some_and(|function| function.looks_own);
         let is_framework = |node: usize| {
@@ -50,7 +50,7 @@ impl Handlers {
         while let Some(caller) = pending.pop() {
             for node in call_paths
                 .callees(caller)
-                .filter(|node| RuntimeWork::from_function_name(call_paths.name(*node)).is_none())
+                .filter(|node| LanguageRuntimeActivity::from_function_name(call_paths.name(*node)).is_none())
             {
                 if before.cost_of(&call_paths.subtree(node)) >= least || is_framework(node) {
                     pending.push(node);
@@ -118,7 +118,7 @@ impl Handlers {
         }
         kinds.extend(grown.iter().map(|(node, _)| WorkKind::from_paths(vec![call_paths.subtree(*node)])));
         // More requests produce more garbage, so garbage collection may grow as much as the handlers did.
-        let collector = call_paths.paths_of(RuntimeWork::GarbageCollection);
+        let collector = call_paths.paths_of(LanguageRuntimeActivity::GarbageCollection);
         if outgrow(&collector).is_some_and(|own| grown.iter().any(|(_, growth)| own.rise() <= growth.rise())) {
             kinds.push(WorkKind::from_paths(collector));
         }

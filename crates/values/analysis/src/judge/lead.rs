@@ -17,11 +17,11 @@ use std::ops::Range;
 
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::controls::ExpectedCost;
-use super::explanation::Explanation;
+use super::explanation::CostGrowthExplanation;
 use super::growth::CostGrowth;
 use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
-use super::runtime_work::{COLLECTOR, RuntimeWork};
+use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 
 /// Functions are scored by how well they explain the additional cost. All that reach this fraction of the best score count as equally good.
 const ALIKE: f64 = 0.9;
@@ -76,7 +76,7 @@ pub(crate) struct LeadFunction<'a> {
     /// The function in which the growth shows most clearly: it has most of the additional cost and little other cost. It is often a library
     /// function.
     pub(crate) source: SuspectFunction<'a>,
-    pub(crate) explanation: Explanation,
+    pub(crate) explanation: CostGrowthExplanation,
     /// Whether `function` is application code, as opposed to a library or the runtime.
     pub(crate) is_own: bool,
 }
@@ -209,12 +209,12 @@ impl<'a> LeadFinder<'a, '_> {
     }
 
     /// Returns the activity of the runtime, such as garbage collection, that has most of a function's additional cost, if there is one.
-    fn find_cause(&self, suspect: &SuspectFunction<'_>) -> Option<RuntimeWork> {
-        let has_most = |work: &RuntimeWork| {
+    fn find_cause(&self, suspect: &SuspectFunction<'_>) -> Option<LanguageRuntimeActivity> {
+        let has_most = |work: &LanguageRuntimeActivity| {
             let paths_of_work = intersect(&suspect.function.paths, &self.call_paths.paths_of(*work));
             suspect.is_mostly_in(&paths_of_work, self.sides)
         };
-        RuntimeWork::ALL.into_iter().find(has_most)
+        LanguageRuntimeActivity::ALL.into_iter().find(has_most)
     }
 
     /// Whether nearly all of a function's cost is self cost. Among the names without a package, this identifies routines in C or assembly,
@@ -299,7 +299,12 @@ impl<'a> LeadFinder<'a, '_> {
         (sum > least).then_some(function)
     }
 
-    fn explain(&self, function: &Function, measured: &SuspectFunction<'_>, excess: &CostColumn) -> Explanation {
+    fn explain(
+        &self,
+        function: &Function,
+        measured: &SuspectFunction<'_>,
+        excess: &CostColumn,
+    ) -> CostGrowthExplanation {
         let call_paths = self.call_paths;
         let cause = self.find_cause(measured);
 
@@ -329,7 +334,7 @@ impl<'a> LeadFinder<'a, '_> {
         let growths = library_calls.map(|node| (node, excess.cost_of(&call_paths.subtree(node))));
         let library = self.find_largest_above(growths, MOST * measured.growth.additional_cost());
 
-        Explanation {
+        CostGrowthExplanation {
             cause,
             calls: name_of(new_callee.map(|(new, _)| *new)),
             in_place_of: name_of(new_callee.and_then(|(_, old)| *old)),

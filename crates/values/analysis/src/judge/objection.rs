@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Objection")]
-pub enum Objection {
+pub enum NonRegressionReason {
     /// The additional cost is below the reporting threshold.
     TooSmall,
     /// The additional cost is in new functions that replace old ones, as after a rename. The caller of the old and the new functions is
@@ -39,7 +39,7 @@ pub enum Objection {
     Other,
 }
 
-impl Objection {
+impl NonRegressionReason {
     /// Returns the objection as the rest of a sentence that begins with "the growth of the function".
     pub fn describe(self) -> &'static str {
         match self {

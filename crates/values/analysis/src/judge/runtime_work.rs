@@ -30,7 +30,7 @@ const LOCKS: &[&str] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "RuntimeWork")]
-pub enum RuntimeWork {
+pub enum LanguageRuntimeActivity {
     /// Finding and freeing unused memory.
     GarbageCollection,
     /// Compiling the program while it runs.
@@ -39,7 +39,7 @@ pub enum RuntimeWork {
     Locks,
 }
 
-impl RuntimeWork {
+impl LanguageRuntimeActivity {
     pub(crate) const ALL: [Self; 3] = [Self::GarbageCollection, Self::Compilation, Self::Locks];
 
     /// Returns the kind of runtime work that a function and its callees perform, if any.

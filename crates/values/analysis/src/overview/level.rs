@@ -23,7 +23,7 @@ const GROWTH_MIN: f64 = 0.25;
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Deviation")]
-pub struct Deviation {
+pub struct DeviationFromUsualLevel {
     /// The start of the deviation's first time step, in Unix milliseconds.
     pub from_ms: i64,
     /// The end of the deviation's last time step, in Unix milliseconds.
@@ -36,7 +36,7 @@ pub struct Deviation {
 
 /// The usual level of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct UsualLevel {
+pub struct UsualTimeSeriesLevel {
     /// The median of the values of the time series.
     pub value: f64,
     spread: f64,
@@ -44,7 +44,7 @@ pub struct UsualLevel {
 
 /// Returns the smallest change of a value that is worth reporting to an on-call engineer. `unit` is the value's unit, such as `cores` or
 /// `bytes/s`.
-pub fn min_notable_difference(unit: &str) -> f64 {
+pub fn min_reportable_change_in_unit(unit: &str) -> f64 {
     match unit {
         "cores" => 0.01,
         "seconds/s" => 0.1,
@@ -60,7 +60,7 @@ fn median(values: &[f64]) -> f64 {
     sorted[sorted.len() / 2]
 }
 
-impl UsualLevel {
+impl UsualTimeSeriesLevel {
     /// Computes the usual level of `values`. Returns `None` if there are too few values.
     pub fn from_values(values: &[f64]) -> Option<Self> {
         let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
@@ -70,8 +70,8 @@ impl UsualLevel {
 
     /// Lists the periods in which a series differs from this usual level, the largest difference first. Each of `points` is the start of a
     /// time step and the value in that step.
-    pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<Deviation> {
-        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_notable_difference(unit));
+    pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<DeviationFromUsualLevel> {
+        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change_in_unit(unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
         let mut found = Vec::new();
         for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
@@ -81,9 +81,14 @@ impl UsualLevel {
                 continue;
             }
             let value = run.iter().map(|(_, value)| value).sum::<f64>() / run.len() as f64;
-            found.push(Deviation { from_ms: run[0].0, until_ms: run[run.len() - 1].0 + step_ms, value, is_spike });
+            found.push(DeviationFromUsualLevel {
+                from_ms: run[0].0,
+                until_ms: run[run.len() - 1].0 + step_ms,
+                value,
+                is_spike,
+            });
         }
-        let size = |deviation: &Deviation| (deviation.value - self.value).abs();
+        let size = |deviation: &DeviationFromUsualLevel| (deviation.value - self.value).abs();
         found.sort_by(|one, other| size(other).total_cmp(&size(one)));
         found
     }
@@ -91,11 +96,11 @@ impl UsualLevel {
 
 /// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. If so, returns
 /// the medians of the first and the last quarter.
-pub fn find_steady_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
+pub fn first_and_last_level_if_growing_steadily(values: &[f64], unit: &str) -> Option<[f64; 2]> {
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
     let growth = quarters[3] - quarters[0];
-    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_notable_difference(unit));
+    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_change_in_unit(unit));
     let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
     (is_large && is_steady).then_some([quarters[0], quarters[3]])
 }
@@ -106,7 +111,8 @@ mod tests {
 
     fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
         let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
-        let level = UsualLevel::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
+        let level =
+            UsualTimeSeriesLevel::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
         level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
     }
 
@@ -122,8 +128,9 @@ mod tests {
 
     #[test]
     fn only_a_steady_rise_is_growth() {
-        let of =
-            |value: fn(f64) -> f64| find_steady_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
+        let of = |value: fn(f64) -> f64| {
+            first_and_last_level_if_growing_steadily(&Vec::from_iter((0..40).map(f64::from).map(value)), "count")
+        };
         assert_eq!(of(|at| 20.0 + at), Some([25.0, 55.0]));
         assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
         assert_eq!(of(|at| 1000.0 + at), None);

@@ -4,14 +4,14 @@ use flamelake_model::StatusError;
 
 /// A trace id or a span id, in lower-case hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RequestId {
+pub enum TraceOrSpanId {
     /// A trace id, which has 32 digits.
     Trace(String),
     /// A span id, which has 16 digits.
     Span(String),
 }
 
-impl RequestId {
+impl TraceOrSpanId {
     /// Finds a trace id or span id among the words of a text. If the text has both, as a `traceparent` does, the trace id is used. The span
     /// id in a `traceparent` belongs to the calling service, and has no samples.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
@@ -45,14 +45,14 @@ mod tests {
     fn ids_are_found_as_people_paste_them() {
         let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
         for text in [trace.to_uppercase(), format!("traceparent: 00-{trace}-00f067aa0ba902b7-01")] {
-            assert_eq!(RequestId::parse(&text).unwrap().label_name_and_value(), ("trace_id", trace));
+            assert_eq!(TraceOrSpanId::parse(&text).unwrap().label_name_and_value(), ("trace_id", trace));
         }
         assert_eq!(
-            RequestId::parse(" 00f067aa0ba902b7\n").unwrap().label_name_and_value(),
+            TraceOrSpanId::parse(" 00f067aa0ba902b7\n").unwrap().label_name_and_value(),
             ("span_id", "00f067aa0ba902b7")
         );
         for text in ["", "checkout", "0000000000000000", &trace[1..]] {
-            assert!(RequestId::parse(text).is_err(), "{text}");
+            assert!(TraceOrSpanId::parse(text).is_err(), "{text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Instructions, per SDK, for enabling the kinds of profile that a service does not send.
 
-use super::MissingKind;
-use super::topic::Topic;
+use super::MissingProfileKind;
+use super::topic::ServiceOverviewTopic;
 
 /// The labels whose values name an SDK.
 pub const SDK_LABELS: [&str; 3] = ["pyroscope_spy", "otel.scope.name", "otel_scope_name"];
@@ -10,44 +10,44 @@ struct Sdk {
     /// The suffixes by which this SDK is recognised in the values of [`SDK_LABELS`].
     marks: [&'static str; 2],
     /// The topics that the SDK can record, each with the instruction for enabling it.
-    advice: &'static [(Topic, &'static str)],
+    advice: &'static [(ServiceOverviewTopic, &'static str)],
 }
 
 #[rustfmt::skip]
 const SDKS: [Sdk; 6] = [
     Sdk { marks: ["gospy", "pyroscope/go"], advice: &[
-        (Topic::Cpu, "Add `ProfileCPU` to `ProfileTypes`."),
-        (Topic::Waiting, "Call `runtime.SetMutexProfileFraction(5)` and `runtime.SetBlockProfileRate(10000)`, and add `ProfileMutexDuration` and `ProfileBlockDuration` to `ProfileTypes`."),
-        (Topic::Allocations, "Add `ProfileAllocSpace` to `ProfileTypes`."),
-        (Topic::Memory, "Add `ProfileInuseSpace` to `ProfileTypes`."),
-        (Topic::Goroutines, "Add `ProfileGoroutines` to `ProfileTypes`."),
+        (ServiceOverviewTopic::Cpu, "Add `ProfileCPU` to `ProfileTypes`."),
+        (ServiceOverviewTopic::Waiting, "Call `runtime.SetMutexProfileFraction(5)` and `runtime.SetBlockProfileRate(10000)`, and add `ProfileMutexDuration` and `ProfileBlockDuration` to `ProfileTypes`."),
+        (ServiceOverviewTopic::Allocations, "Add `ProfileAllocSpace` to `ProfileTypes`."),
+        (ServiceOverviewTopic::Memory, "Add `ProfileInuseSpace` to `ProfileTypes`."),
+        (ServiceOverviewTopic::Goroutines, "Add `ProfileGoroutines` to `ProfileTypes`."),
     ] },
     Sdk { marks: ["pyspy", "pyroscope/python"], advice: &[
-        (Topic::Waiting, "By default, Python's SDK records only CPU time. With `oncpu=False, gil_only=False` in `pyroscope.configure`, waiting counts in the CPU profile."),
-        (Topic::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
+        (ServiceOverviewTopic::Waiting, "By default, Python's SDK records only CPU time. With `oncpu=False, gil_only=False` in `pyroscope.configure`, waiting counts in the CPU profile."),
+        (ServiceOverviewTopic::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
     ] },
     Sdk { marks: ["javaspy", "pyroscope/java"], advice: &[
-        (Topic::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` for locks, and `PYROSCOPE_PROFILER_EVENT=wall` for all waiting."),
-        (Topic::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
-        (Topic::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations."),
+        (ServiceOverviewTopic::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` for locks, and `PYROSCOPE_PROFILER_EVENT=wall` for all waiting."),
+        (ServiceOverviewTopic::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
+        (ServiceOverviewTopic::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations."),
     ] },
     Sdk { marks: ["nodespy", "pyroscope/nodejs"], advice: &[
-        (Topic::Cpu, "Pass `wall: { collectCpuTime: true }` to `Pyroscope.init`."),
-        (Topic::Waiting, "Call `Pyroscope.startWallProfiling()`."),
-        (Topic::Memory, "Call `Pyroscope.startHeapProfiling()`."),
+        (ServiceOverviewTopic::Cpu, "Pass `wall: { collectCpuTime: true }` to `Pyroscope.init`."),
+        (ServiceOverviewTopic::Waiting, "Call `Pyroscope.startWallProfiling()`."),
+        (ServiceOverviewTopic::Memory, "Call `Pyroscope.startHeapProfiling()`."),
     ] },
     Sdk { marks: ["rbspy", "pyroscope/ruby"], advice: &[
-        (Topic::Waiting, "By default, Ruby's SDK records only CPU time. With `config.oncpu = false`, waiting counts in the CPU profile."),
+        (ServiceOverviewTopic::Waiting, "By default, Ruby's SDK records only CPU time. With `config.oncpu = false`, waiting counts in the CPU profile."),
     ] },
     Sdk { marks: ["dotnetspy", "pyroscope/dotnet"], advice: &[
-        (Topic::Waiting, "Set `PYROSCOPE_PROFILING_WALLTIME_ENABLED=true` and `PYROSCOPE_PROFILING_LOCK_ENABLED=true`."),
-        (Topic::Allocations, "Set `PYROSCOPE_PROFILING_ALLOCATION_ENABLED=true`."),
-        (Topic::Memory, "Set `PYROSCOPE_PROFILING_HEAP_ENABLED=true`."),
+        (ServiceOverviewTopic::Waiting, "Set `PYROSCOPE_PROFILING_WALLTIME_ENABLED=true` and `PYROSCOPE_PROFILING_LOCK_ENABLED=true`."),
+        (ServiceOverviewTopic::Allocations, "Set `PYROSCOPE_PROFILING_ALLOCATION_ENABLED=true`."),
+        (ServiceOverviewTopic::Memory, "Set `PYROSCOPE_PROFILING_HEAP_ENABLED=true`."),
     ] },
 ];
 
-const OTHER_PROFILERS: &[(Topic, &str)] = &[(
-    Topic::Waiting,
+const OTHER_PROFILERS: &[(ServiceOverviewTopic, &str)] = &[(
+    ServiceOverviewTopic::Waiting,
     "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
 )];
 
@@ -56,19 +56,19 @@ const OTHER_PROFILERS: &[(Topic, &str)] = &[(
 pub fn list_missing_profile_kinds(
     service: &str,
     sdk_label_values: &[&str],
-    received_topics: &[Topic],
-) -> Vec<MissingKind> {
+    received_topics: &[ServiceOverviewTopic],
+) -> Vec<MissingProfileKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
-    let describe = |&(topic, how): &(Topic, &str)| {
+    let describe = |&(topic, how): &(ServiceOverviewTopic, &str)| {
         let what = match topic {
-            Topic::Cpu => "CPU time",
-            Topic::Waiting => "waiting",
-            Topic::Allocations => "allocations",
-            Topic::Memory => "memory in use",
-            Topic::Goroutines | Topic::Other => "goroutines",
+            ServiceOverviewTopic::Cpu => "CPU time",
+            ServiceOverviewTopic::Waiting => "waiting",
+            ServiceOverviewTopic::Allocations => "allocations",
+            ServiceOverviewTopic::Memory => "memory in use",
+            ServiceOverviewTopic::Goroutines | ServiceOverviewTopic::Other => "goroutines",
         };
-        MissingKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
+        MissingProfileKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
     };
     advice.iter().filter(|(topic, _)| !received_topics.contains(topic)).map(describe).collect()
 }
@@ -79,10 +79,20 @@ mod tests {
 
     #[test]
     fn advice_is_for_the_sdk_and_for_what_is_missing() {
-        let python =
-            list_missing_profile_kinds("recs", &["com.grafana.pyroscope/python"], &[Topic::Cpu, Topic::Memory]);
+        let python = list_missing_profile_kinds(
+            "recs",
+            &["com.grafana.pyroscope/python"],
+            &[ServiceOverviewTopic::Cpu, ServiceOverviewTopic::Memory],
+        );
         assert!(python.len() == 1 && python[0].text.contains("oncpu=False"), "{python:?}");
-        assert_eq!(list_missing_profile_kinds("shop", &["gospy"], &[Topic::Cpu, Topic::Waiting]).len(), 3);
-        assert_eq!(list_missing_profile_kinds("native", &[], &[Topic::Cpu])[0].topic, Topic::Waiting);
+        assert_eq!(
+            list_missing_profile_kinds("shop", &["gospy"], &[ServiceOverviewTopic::Cpu, ServiceOverviewTopic::Waiting])
+                .len(),
+            3
+        );
+        assert_eq!(
+            list_missing_profile_kinds("native", &[], &[ServiceOverviewTopic::Cpu])[0].topic,
+            ServiceOverviewTopic::Waiting
+        );
     }
 }

@@ -25,14 +25,14 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
 
 /// A stack filter that keeps only the service's own code (not libraries), and only in stacks that serve a request. It recognises such
 /// stacks by the dispatch functions of common HTTP and gRPC servers.
-pub const REQUEST_STACKS_FILTER: &str =
+pub const OWN_CODE_IN_REQUESTS_STACK_FILTER: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
 
 /// The category of a kind of measurement. An overview lists the topics in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Topic")]
-pub enum Topic {
+pub enum ServiceOverviewTopic {
     /// Time on a CPU.
     Cpu,
     /// Any other time: locks, channels, input and output, or wall-clock time.
@@ -47,9 +47,9 @@ pub enum Topic {
     Other,
 }
 
-impl Topic {
+impl ServiceOverviewTopic {
     /// Returns the topic under which the service overview shows a kind of measurement.
-    pub fn from_kind(kind: &MeasurementKind) -> Self {
+    pub fn from_measurement_kind(kind: &MeasurementKind) -> Self {
         let id = &kind.types[0];
         let is_like = |name: &str| is_related_measurement(most_common_profile_type(name), id);
         let unit = ProfileType::parse(id).map(|id| rate_unit_and_factor(&id).0).unwrap_or_default();
@@ -74,7 +74,7 @@ pub fn list_overview_measurement_kinds(profile_type_ids: &[String]) -> Vec<Measu
     };
     let mut kinds = group_types_by_measurement(profile_type_ids);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
-    kinds.sort_by_key(Topic::from_kind);
+    kinds.sort_by_key(ServiceOverviewTopic::from_measurement_kind);
     kinds
 }
 
@@ -94,8 +94,9 @@ pub fn measurement_display_name(kind_name: &str) -> &str {
 
 /// Whether a kind of measurement, such as wall-clock time, includes idle threads that wait for work. The idle time of those threads then
 /// hides the waiting that slows requests down.
-pub fn has_idle_threads(kind: &MeasurementKind) -> bool {
-    Topic::from_kind(kind) == Topic::Waiting && !measures_lock_waiting(&kind.name)
+pub fn includes_idle_thread_time(kind: &MeasurementKind) -> bool {
+    ServiceOverviewTopic::from_measurement_kind(kind) == ServiceOverviewTopic::Waiting
+        && !measures_lock_waiting(&kind.name)
 }
 
 /// Whether the kind of measurement with this name, such as `mutex`, covers only the time spent waiting for locks.
@@ -122,7 +123,7 @@ mod tests {
         let kinds = list_overview_measurement_kinds(&types.map(str::to_owned));
         let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
         assert_eq!(names, ["cpu", "mutex", "block", "memory", "goroutines"]);
-        assert_eq!(Vec::from_iter(kinds.iter().map(has_idle_threads)), [false, false, true, false, false]);
+        assert_eq!(Vec::from_iter(kinds.iter().map(includes_idle_thread_time)), [false, false, true, false, false]);
     }
 
     #[test]

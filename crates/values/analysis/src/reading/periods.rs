@@ -6,7 +6,7 @@
 //! The start and the end of the profiled time need a correction. Suppose that two pods run all the time, but the first push of one comes 10
 //! s after that of the other. Both are counted from the earlier push, because they would otherwise add up to less than two pods.
 
-use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
+use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, ConsecutivePushesSummary};
 
 /// A gap between two pushes that is longer than this always counts as a pause, even if such gaps occur regularly. The value allows for one
 /// scrape per hour.
@@ -36,7 +36,7 @@ const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of one process within one time step of a chart, and the time that these pushes represent.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct PushPeriod {
+pub struct ConsecutivePushes {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
@@ -65,7 +65,7 @@ pub struct PushPeriod {
     closing_ms: i64,
 }
 
-impl PushPeriod {
+impl ConsecutivePushes {
     /// Returns the length of the time that the profiles represent, in milliseconds.
     pub fn represented_duration_ms(&self) -> i64 {
         self.until_ms - self.from_ms
@@ -93,7 +93,7 @@ impl PushPeriod {
 
 /// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. The second field is set if a
 /// sampling rule drops some of its profiles.
-struct Rhythm<'a>(&'a [PushSummary], Option<Sampled>);
+struct Rhythm<'a>(&'a [ConsecutivePushesSummary], Option<Sampled>);
 
 /// Estimated gaps between the stored pushes of a process, when a sampling rule drops some of its profiles at random. One gap then does not
 /// predict the next, so these statistics are used instead.
@@ -105,7 +105,7 @@ struct Sampled {
 }
 
 impl Sampled {
-    fn new(summaries: &[PushSummary], kept_share: f64) -> Option<Self> {
+    fn new(summaries: &[ConsecutivePushesSummary], kept_share: f64) -> Option<Self> {
         let first = summaries.first().filter(|_| kept_share < 1.0)?;
         let last = summaries.last()?;
         let pushes = summaries.iter().map(|summary| summary.pushes).sum::<u64>() as f64;
@@ -122,20 +122,20 @@ impl Sampled {
 }
 
 impl Rhythm<'_> {
-    /// Returns the mean time between the consecutive pushes that the [`PushSummary`] at index `at` describes, in milliseconds. Returns
+    /// Returns the mean time between the consecutive pushes that the [`ConsecutivePushesSummary`] at index `at` describes, in milliseconds. Returns
     /// `None` if it describes only one push.
     fn within(&self, at: usize) -> Option<i64> {
         let summary = self.0.get(at).filter(|summary| summary.pushes > 1)?;
         Some((summary.last_ms - summary.first_ms) / (summary.pushes - 1) as i64)
     }
 
-    /// Returns the time between two batches of pushes, in milliseconds. It is measured from the last push in the [`PushSummary`] at index
+    /// Returns the time between two batches of pushes, in milliseconds. It is measured from the last push in the [`ConsecutivePushesSummary`] at index
     /// `at` to the first push in the next one.
     fn after(&self, at: usize) -> Option<i64> {
         Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
     }
 
-    /// Whether the process kept pushing without a pause between two batches of pushes: the [`PushSummary`] at index `at`, and the next one.
+    /// Whether the process kept pushing without a pause between two batches of pushes: the [`ConsecutivePushesSummary`] at index `at`, and the next one.
     fn continues(&self, at: usize) -> bool {
         let Some(gap) = self.after(at) else { return false };
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
@@ -146,13 +146,13 @@ impl Rhythm<'_> {
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
-    /// Estimates the time between the process's pushes, in milliseconds, at the start of the batch of pushes ([`PushSummary`]) with the
+    /// Estimates the time between the process's pushes, in milliseconds, at the start of the batch of pushes ([`ConsecutivePushesSummary`]) with the
     /// index `at`.
     fn opening(&self, at: usize) -> Option<i64> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// Estimates the time between the process's pushes, in milliseconds, at the end of the batch of pushes ([`PushSummary`]) with the index
+    /// Estimates the time between the process's pushes, in milliseconds, at the end of the batch of pushes ([`ConsecutivePushesSummary`]) with the index
     /// `at`. If the batch has only one push, the two previous gaps between batches are considered. The shorter one is used, because the
     /// longer may include a restart.
     fn closing(&self, at: usize) -> Option<i64> {
@@ -161,24 +161,24 @@ impl Rhythm<'_> {
     }
 }
 
-/// Computes how much time the pushes of one process represent. It returns one [`PushPeriod`] for each summary of consecutive pushes. The
+/// Computes how much time the pushes of one process represent. It returns one [`ConsecutivePushes`] for each summary of consecutive pushes. The
 /// caller fills in each period's `sum`. No period extends far beyond `range_end_ms`, the end of the queried range.
 ///
 /// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
 /// profiles that followed it.
 pub(super) fn hold_summaries(
-    summaries: &[PushSummary],
+    summaries: &[ConsecutivePushesSummary],
     are_states: bool,
     kept_share: f64,
     range_end_ms: i64,
-) -> Vec<PushPeriod> {
+) -> Vec<ConsecutivePushes> {
     let sampled = Sampled::new(summaries, kept_share);
     let rhythm = Rhythm(summaries, sampled);
     let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
     let recorded_ms: f64 = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum();
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
-    let period = |(at, summary): (usize, &PushSummary)| {
-        let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
+    let period = |(at, summary): (usize, &ConsecutivePushesSummary)| {
+        let ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
         // Some of these profiles may not state a duration. Assume that each of them lasted as long as the mean of the profiles that do
         // state one.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
@@ -187,7 +187,7 @@ pub(super) fn hold_summaries(
         let until_ms = first_ms;
         let opening_ms = 0;
         let closing_ms = 0;
-        let mut period = PushPeriod {
+        let mut period = ConsecutivePushes {
             first_ms,
             last_ms,
             from_ms,
@@ -234,14 +234,16 @@ pub(super) fn hold_summaries(
 }
 
 /// Like [`hold_summaries`], for a pool: a precomputed sum over many similar processes. All its profiles have the given `weight`.
-pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<PushPeriod> {
-    let mut periods: Vec<PushPeriod> = Vec::with_capacity(summaries.len());
-    for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
+pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ConsecutivePushes> {
+    let mut periods: Vec<ConsecutivePushes> = Vec::with_capacity(summaries.len());
+    for (at, &ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in
+        summaries.iter().enumerate()
+    {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
         // The processes in the precomputed sum stop profiling at different times, so its last period has no clear end. Choose the end so
         // that the number of processes running at once is the same as in the previous period.
-        let even_ms = |before: &PushPeriod| {
+        let even_ms = |before: &ConsecutivePushes| {
             first_ms
                 + (before.represented_duration_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64)
                     as i64
@@ -252,7 +254,7 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<PushPerio
         let sum = 0;
         let opening_ms = 0;
         let closing_ms = 0;
-        periods.push(PushPeriod {
+        periods.push(ConsecutivePushes {
             first_ms,
             last_ms,
             from_ms,
@@ -271,15 +273,15 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<PushPerio
 
 /// Like [`hold_summaries`], for profiles that were added up per hour. Such a sum already records the time that it represents. Its total
 /// duration shows how many processes ran in that time.
-pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<PushPeriod> {
-    let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
+pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ConsecutivePushes> {
+    let period = |&ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
         let until_ms = if duration_ns > 0 { end_ms } else { first_ms };
         let pushes = pushes.max(1);
         let sum = 0;
         let opening_ms = 0;
         let closing_ms = 0;
-        PushPeriod {
+        ConsecutivePushes {
             first_ms,
             last_ms,
             from_ms,
@@ -299,9 +301,9 @@ pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<PushPer
 /// Returns the time spans that are covered by at least one of the periods. It also lengthens the periods of processes that ran when such a
 /// span began or ended. For example, suppose that a process pushes every 15 s, and first pushes 10 s into a span. Its first period is then
 /// extended back to the start of the span.
-pub(super) fn extend_to_edges(periods: &mut [&mut PushPeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
+pub(super) fn extend_to_edges(periods: &mut [&mut ConsecutivePushes], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
-    let span_of = |period: &PushPeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
+    let span_of = |period: &ConsecutivePushes| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
     // For each span, find when its last profile ended, but no later than the end of the queried range. Use that time to decide which
     // processes still ran. The end of the span is unsuitable, because it can be much later: a 10 s profile may represent a whole minute.
     // All other processes would then seem to have stopped early.

@@ -1,15 +1,15 @@
 //! Determines which fraction of a process's profiles was stored, when sampling rules drop profiles during ingestion
 //! (docs/ingest.md#usage-groups-and-sampling).
 
-use flamelake_model::coverage::GroupSumsByPushSummary;
+use flamelake_model::coverage::SampleSumsForGroupByValues;
 
-use super::{Note, ProcessPushes};
+use super::{ProcessPushHistory, QueryResultCaveat};
 
 /// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied.
 ///
 /// `labels` is the number of group-by labels in the query. The key of each group has that many values, followed by a JSON annotation with
 /// the kept fraction. This function removes the annotation from each key.
-pub(super) fn take_kept_share(groups: &mut Vec<GroupSumsByPushSummary>, labels: usize) -> f64 {
+pub(super) fn take_kept_share(groups: &mut Vec<SampleSumsForGroupByValues>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
         lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
@@ -19,7 +19,7 @@ pub(super) fn take_kept_share(groups: &mut Vec<GroupSumsByPushSummary>, labels: 
         let is_same = next.group == sums.group;
         if is_same {
             sums.sums.append(&mut next.sums);
-            GroupSumsByPushSummary::sort_and_combine(&mut sums.sums);
+            SampleSumsForGroupByValues::sort_and_add_up_by_summary_index(&mut sums.sums);
         }
         is_same
     });
@@ -34,7 +34,7 @@ fn probability(annotation: &str) -> Option<f64> {
 }
 
 /// Returns a warning if sampling rules have dropped profiles of some of the processes.
-pub(super) fn sampling_note(processes: &[ProcessPushes]) -> Option<Note> {
+pub(super) fn sampling_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
     let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
     let is_uniform = processes.iter().all(|process| process.kept_share == lowest);
     let percent = (lowest * 1e5).round() / 1e3;
@@ -42,5 +42,5 @@ pub(super) fn sampling_note(processes: &[ProcessPushes]) -> Option<Note> {
     let text = format!(
         "Sampling rules keep {extent}{percent} % of these profiles. Rates and costs are scaled up to all profiles, but sums are not."
     );
-    Some(Note::new("sampled", text))
+    Some(QueryResultCaveat::new("sampled", text))
 }

@@ -1,10 +1,10 @@
 //! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
-use super::{GroupTally, Measure, ProcessPushes, Readings, TimeSteps};
+use super::{AggregatedProfileValues, AggregationMethod, GroupTally, ProcessPushHistory, TimeSteps};
 
-impl Readings {
+impl AggregatedProfileValues {
     /// The time steps that the series of the total and of all groups share.
-    pub fn steps(&self) -> TimeSteps {
+    pub fn time_steps(&self) -> TimeSteps {
         self.steps
     }
 
@@ -31,7 +31,7 @@ impl Readings {
         if self.processes.len() < 2 {
             return 1;
         }
-        let interval_and_value = |process: &ProcessPushes| {
+        let interval_and_value = |process: &ProcessPushHistory| {
             let (held_ms, pushes) = process
                 .periods
                 .iter()
@@ -52,22 +52,22 @@ impl Readings {
     }
 
     /// The rate, average or sum of all selected profiles in each time step. `None` for a step that no profile covers.
-    pub fn series(&self) -> Vec<Option<f64>> {
+    pub fn total_values_by_time_step(&self) -> Vec<Option<f64>> {
         self.values_by_step(&self.total)
     }
 
     /// The rate, average or sum of one group in each time step. `None` for a step in which the group's processes have no profiles.
-    pub fn group_series(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
+    pub fn group_values_by_time_step(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
         self.values_by_step(self.find_group(group_by_values))
     }
 
     /// The plain sum of the profiles that begin in each step. `None` where none begins.
-    pub fn sums(&self) -> Vec<Option<i64>> {
+    pub fn total_sample_sums_by_time_step(&self) -> Vec<Option<i64>> {
         self.sums_by_step(&self.total)
     }
 
-    /// Like [`sums`](Self::sums), but only for the samples whose group-by labels have the values in `group_by_values`.
-    pub fn group_sums(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
+    /// Like [`total_sample_sums_by_time_step`](Self::total_sample_sums_by_time_step), but only for the samples whose group-by labels have the values in `group_by_values`.
+    pub fn group_sample_sums_by_time_step(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
         self.sums_by_step(self.find_group(group_by_values))
     }
 
@@ -87,13 +87,13 @@ impl Readings {
 
     fn values_by_step(&self, tally: &GroupTally) -> Vec<Option<f64>> {
         let measure = self.measure_of(tally);
-        if measure == Measure::Sum {
+        if measure == AggregationMethod::Sum {
             return self.sums_by_step(tally).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect();
         }
         let mut values = vec![0.0; self.steps.count()];
         for (_, period, sum) in self.contributions(tally) {
             let per_ms = match (measure, period.represented_duration_ms()) {
-                (Measure::Average, _) => sum as f64 / period.pushes as f64 * period.count_processes(),
+                (AggregationMethod::Average, _) => sum as f64 / period.pushes as f64 * period.count_processes(),
                 (_, 0) => {
                     values[self.steps.index(period.first_ms)] += sum as f64;
                     continue;
@@ -115,7 +115,7 @@ impl Readings {
         });
         let value = |((value, process_ms), covered_ms): ((f64, f64), &f64)| match measure {
             _ if process_ms == 0.0 => None,
-            Measure::Average => Some(value / process_ms),
+            AggregationMethod::Average => Some(value / process_ms),
             _ => Some(value / covered_ms * 1000.0 * self.rate_scale),
         };
         values.into_iter().zip(process_ms).zip(covered_ms).map(value).collect()

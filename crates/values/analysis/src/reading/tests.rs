@@ -3,7 +3,7 @@
 mod charts;
 mod money;
 
-use flamelake_model::coverage::{ProcessPushCoverage, PushSummary};
+use flamelake_model::coverage::{ConsecutivePushesSummary, ProcessPushTimesAndSums};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::{TimeRange, TimestampMs};
 use proptest::prelude::*;
@@ -39,33 +39,43 @@ fn process(pod: &str) -> Labels {
     Labels::from_pairs([("service_name", "shop"), ("pod", pod)])
 }
 
-fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms: Option<i64>) -> Readings {
+fn read(
+    type_id: &str,
+    pushes: &[Push],
+    seconds: i64,
+    group_by: &[&str],
+    step_ms: Option<i64>,
+) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = PushCoverage::new(steps.summary_interval_ms());
+    let mut coverage = PushTimesAndSums::new(steps.summary_interval_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
                 Some(if *name == "pod" { push.pod } else { handler }.to_owned()).filter(|it| !it.is_empty())
             };
-            let mut summary = PushSummary::from_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
+            let mut summary =
+                ConsecutivePushesSummary::from_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
             if at > 0 {
                 summary.pushes = 0;
                 summary.timed_pushes = 0;
                 summary.duration_ns = 0;
             }
-            let groups =
-                vec![GroupSumsByPushSummary { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
-            let processes = vec![ProcessPushCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage.merge(PushCoverage { processes, ..PushCoverage::new(steps.summary_interval_ms()) });
+            let groups = vec![SampleSumsForGroupByValues {
+                group: group_by.iter().map(label).collect(),
+                sums: vec![(0, *value)],
+            }];
+            let processes =
+                vec![ProcessPushTimesAndSums { labels: process(push.pod), summaries: vec![summary], groups }];
+            coverage.merge(PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.summary_interval_ms()) });
         }
     }
     let mut sample_labels = SampleLabelNames::default();
     sample_labels.insert("shop", "handler");
     let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
-    Readings::new(
+    AggregatedProfileValues::new(
         vec![coverage],
-        ReadingQueryParams { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
+        ProfileAggregationParams { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
     )
 }
 
@@ -78,17 +88,21 @@ fn assert_near(value: f64, expected: f64, part: f64) {
     assert!((value - expected).abs() <= expected.abs() * part + 1e-9, "{value} is not {expected}");
 }
 
-fn values(readings: &Readings) -> Vec<(String, f64)> {
+fn values(readings: &AggregatedProfileValues) -> Vec<(String, f64)> {
     let name =
         |group: &GroupByValues| group.iter().map(|value| value.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(" ");
-    readings.groups().iter().map(|(group, reading)| (name(group), (reading.value * 1e6).round() / 1e6)).collect()
+    readings
+        .values_by_label_group()
+        .iter()
+        .map(|(group, reading)| (name(group), (reading.value * 1e6).round() / 1e6))
+        .collect()
 }
 
 fn named(expected: &[(&str, f64)]) -> Vec<(String, f64)> {
     expected.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect()
 }
 
-fn kinds(readings: &Readings) -> Vec<String> {
+fn kinds(readings: &AggregatedProfileValues) -> Vec<String> {
     readings.notes().into_iter().map(|note| note.kind).collect()
 }
 
@@ -112,13 +126,13 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
         for (seconds, step_ms) in [(3600, None), (3600, Some(1000)), (3600, Some(420_000)), (30 * 86_400, None)] {
             let readings = read(CPU, &pushes, seconds, &[], step_ms);
             let total = readings.total();
-            assert_eq!((total.measure, &*total.text), (Measure::Rate, "1.00 cores"), "{}", pushes[0].pod);
+            assert_eq!((total.measure, &*total.text), (AggregationMethod::Rate, "1.00 cores"), "{}", pushes[0].pod);
             assert_eq!(total.profiles, pushes.len() as u64);
             [total.value, total.per_process, total.processes].into_iter().for_each(|it| assert_near(it, 1.0, 1e-9));
-            let series: Vec<f64> = readings.series().into_iter().flatten().collect();
+            let series: Vec<f64> = readings.total_values_by_time_step().into_iter().flatten().collect();
             assert!(!series.is_empty());
             series.into_iter().for_each(|value| assert_near(value, 1.0, 1e-9));
-            assert_eq!(readings.sums().into_iter().flatten().sum::<i64>(), total.sum);
+            assert_eq!(readings.total_sample_sums_by_time_step().into_iter().flatten().sum::<i64>(), total.sum);
             assert_eq!(kinds(&readings), if seconds == 3600 { &[][..] } else { &["partial_coverage"] });
         }
     }
@@ -132,7 +146,7 @@ fn processes_in_different_rhythms_add_up() {
         .map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_push_interval());
     assert_eq!(rounds, [1, 1, 4]);
     assert!(values(&readings).iter().all(|(_, cores)| *cores == 1.0), "{:?}", values(&readings));
-    readings.series().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
+    readings.total_values_by_time_step().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
 }
 
 #[test]
@@ -149,10 +163,10 @@ fn rows_share_one_denominator() {
     let readings = read(CPU, &pushes, 3600, &["pod"], None);
     assert_eq!(values(&readings), named(&[("new", 1.5), ("old", 0.25)]));
     assert_near(readings.total().value, 1.75, 1e-9);
-    let (_, old) = &readings.groups()[1];
+    let (_, old) = &readings.values_by_label_group()[1];
     assert_eq!((old.seconds, old.profiles, old.last_ms - old.first_ms), (900.0, 90, 890_000));
     assert_near(old.per_process, 1.0, 1e-9);
-    assert_eq!(readings.group_series(&[Some("old".to_owned())]).iter().flatten().count(), 60);
+    assert_eq!(readings.group_values_by_time_step(&[Some("old".to_owned())]).iter().flatten().count(), 60);
     assert_near(cores(&[agent("a", 1.0, 10, 10, 0..10), agent("b", 1.0, 10, 10, 10..20)].concat(), 60), 1.0, 1e-9);
 }
 
@@ -192,18 +206,18 @@ fn workers_with_the_same_labels_add_up() {
 fn profiles_without_a_duration_show_their_sum() {
     let file = snapshot("file", 100, &[("", 7_000_000_000)]);
     let alone = read(CPU, std::slice::from_ref(&file), 3600, &[], None);
-    assert_eq!((alone.total().measure, &*alone.total().text), (Measure::Sum, "7.00s"));
-    assert_eq!(alone.series().into_iter().flatten().collect::<Vec<_>>(), [7e9]);
+    assert_eq!((alone.total().measure, &*alone.total().text), (AggregationMethod::Sum, "7.00s"));
+    assert_eq!(alone.total_values_by_time_step().into_iter().flatten().collect::<Vec<_>>(), [7e9]);
     assert_eq!((kinds(&alone), alone.group_profiles_by_weight()[0].factor), (vec!["no_duration".to_owned()], 1.0));
     let mixed = read(CPU, &[agent("a", 1.0, 10, 10, 0..700), vec![file]].concat(), 700, &["pod"], None);
-    let texts: Vec<String> = mixed.groups().into_iter().map(|(_, reading)| reading.text).collect();
+    let texts: Vec<String> = mixed.values_by_label_group().into_iter().map(|(_, reading)| reading.text).collect();
     assert_eq!((&*mixed.total().text, texts), ("1.01 cores", vec!["1.00 cores".to_owned(), "7.00s".to_owned()]));
     assert_eq!(kinds(&mixed), ["no_duration"]);
     let nothing = read(CPU, &[], 60, &["pod"], None);
     assert_eq!(
         (
             nothing.total().value,
-            nothing.groups().len(),
+            nothing.values_by_label_group().len(),
             nothing.group_profiles_by_weight().len(),
             kinds(&nothing).len()
         ),
@@ -217,8 +231,8 @@ fn a_state_that_is_absent_from_a_push_is_zero() {
     pushes[0].values.push(("export", 40));
     let readings = read(HEAP, &pushes, 60, &["handler"], Some(15_000));
     assert_eq!(values(&readings), named(&[("cart", 12.0), ("export", 10.0)]));
-    assert_eq!((readings.total().value, readings.total().measure), (22.0, Measure::Average));
-    let export = readings.group_series(&[Some("export".to_owned())]);
+    assert_eq!((readings.total().value, readings.total().measure), (22.0, AggregationMethod::Average));
+    let export = readings.group_values_by_time_step(&[Some("export".to_owned())]);
     assert_eq!(export, [Some(40.0), Some(0.0), Some(0.0), Some(0.0), None]);
     pushes.push(snapshot("a", 60, &[("", 0)]));
     assert_eq!(values(&read(HEAP, &pushes, 60, &["handler"], None)), named(&[("cart", 9.6), ("export", 8.0)]));
@@ -232,7 +246,7 @@ fn a_process_does_not_count_more_because_it_pushes_more_often() {
     assert_eq!(values(&readings), named(&[("a", 100.0), ("b", 400.0)]));
     let total = readings.total();
     assert_eq!((total.value, total.together, total.processes), (250.0, 500.0, 2.0));
-    readings.series().into_iter().for_each(|value| assert_near(value.unwrap(), 250.0, 1e-9));
+    readings.total_values_by_time_step().into_iter().for_each(|value| assert_near(value.unwrap(), 250.0, 1e-9));
 }
 
 #[test]
@@ -255,7 +269,7 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
 }
 
 /// Computes the value of some pushes from weight groups, in the same way as a table of functions does.
-fn by_weight_groups(readings: &Readings, pushes: &[Push]) -> f64 {
+fn by_weight_groups(readings: &AggregatedProfileValues, pushes: &[Push]) -> f64 {
     let of_weight_group = |weight_group: EqualWeightProfiles| {
         let is_member = |push: &&Push| {
             let holds = |(from, to): &(i64, i64)| (*from..=*to).contains(&(START_MS + push.time_ms));
@@ -300,12 +314,12 @@ proptest! {
         let pushes: Vec<Push> = pushes.into_iter().map(push).collect();
         let readings = read(if are_states { HEAP } else { CPU }, &pushes, seconds, &["handler"], None);
         let total = readings.total();
-        let groups = readings.groups();
+        let groups = readings.values_by_label_group();
         prop_assert_eq!(total.sum, pushes.iter().map(|push| push.values[0].1).sum::<i64>());
         assert_near(by_weight_groups(&readings, &pushes), total.value, 1e-9);
         if groups.iter().all(|(_, group)| group.measure == total.measure) {
             assert_near(groups.iter().map(|(_, group)| group.value).sum(), total.value, 1e-9);
         }
-        prop_assert!(readings.series().into_iter().flatten().all(f64::is_finite));
+        prop_assert!(readings.total_values_by_time_step().into_iter().flatten().all(f64::is_finite));
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use flamelake_model::process::{PushTimeRangesMs, fingerprint_process};
 
-use super::{Measure, ProcessPushes, PushPeriod, Readings};
+use super::{AggregatedProfileValues, AggregationMethod, ConsecutivePushes, ProcessPushHistory};
 
 /// Maximum number of weight groups (sets of profiles with about the same weight), because each needs its own query. If there would be more,
 /// the weights within a group may differ by more than usual.
@@ -53,7 +53,7 @@ struct PushRun {
 }
 
 impl PushRun {
-    fn new(period: &PushPeriod, weight: f64) -> Self {
+    fn new(period: &ConsecutivePushes, weight: f64) -> Self {
         let pushes = period.pushes as f64;
         let sum = period.sum as f64;
         Self { first_ms: period.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
@@ -76,7 +76,7 @@ impl PushRun {
     }
 }
 
-impl Readings {
+impl AggregatedProfileValues {
     /// Sorts the profiles into groups of about equal weight, leaving out those whose sum is 0. Multiplying each group's sum by its
     /// `factor`, and adding the results, gives the value of [`total`](Self::total).
     pub fn group_profiles_by_weight(&self) -> Vec<EqualWeightProfiles> {
@@ -98,7 +98,8 @@ impl Readings {
         }
         let weight = |run: &PushRun| run.weighted_sum / run.sum;
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
-        let tolerance = if is_few && !self.has_pooled_processes() { FINE_TOLERANCE } else { RATE_TOLERANCE };
+        let tolerance =
+            if is_few && !self.has_sums_over_multiple_processes() { FINE_TOLERANCE } else { RATE_TOLERANCE };
         // In a large service, some process has always just started, and its first few pushes have an unusual weight. Each distinct weight
         // needs a separate query. So when precomputed sums over many processes are read, add such pushes to a group with another weight,
         // provided that they contribute very little.
@@ -106,7 +107,7 @@ impl Readings {
         let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
             .map(|only| all().filter(|run| !only || is_short(run)).map(|run| run.weighted_sum.abs()).sum::<f64>());
-        let skips_short = self.has_pooled_processes() && short < whole * RATE_TOLERANCE / 4.0;
+        let skips_short = self.has_sums_over_multiple_processes() && short < whole * RATE_TOLERANCE / 4.0;
         let floors = cluster(all().filter(|run| !(skips_short && is_short(run))).map(weight).collect(), tolerance);
         let mut weight_groups = vec![(BTreeMap::<u64, PushTimeRangesMs>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
@@ -130,9 +131,10 @@ impl Readings {
 
     /// Splits the pushes of a process into runs of about equal weight. A new run starts where the push interval or the profile duration
     /// changes. A single late push does not start a run, because a separate query for it is not worth the cost.
-    fn split_into_runs(&self, process: &ProcessPushes) -> Vec<PushRun> {
-        let weight =
-            |period: &PushPeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
+    fn split_into_runs(&self, process: &ProcessPushHistory) -> Vec<PushRun> {
+        let weight = |period: &ConsecutivePushes| {
+            if self.measure == AggregationMethod::Sum { 1.0 } else { self.weight(process, period) }
+        };
         let mut runs: Vec<PushRun> =
             process.periods.iter().map(|period| PushRun::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
@@ -147,10 +149,10 @@ impl Readings {
 /// Sets the weight of each process's snapshots, such as heap profiles, in proportion to its push interval. A process then does not count
 /// more in an average because it pushes more often. Processes with about the same interval get exactly the same weight, and the smallest
 /// weight is 1.
-pub(super) fn weigh_snapshots(processes: &mut [ProcessPushes]) {
-    let interval = |process: &ProcessPushes| {
+pub(super) fn weigh_snapshots(processes: &mut [ProcessPushHistory]) {
+    let interval = |process: &ProcessPushHistory| {
         let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
-        let interval_ms = process.periods.iter().map(PushPeriod::process_ms).sum::<f64>() / pushes as f64;
+        let interval_ms = process.periods.iter().map(ConsecutivePushes::process_ms).sum::<f64>() / pushes as f64;
         (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)
     };
     let mut known: Vec<f64> = processes.iter().filter_map(interval).collect();

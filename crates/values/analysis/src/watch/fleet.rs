@@ -9,9 +9,9 @@ use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
 use crate::judge::call_paths::join_ranges;
-use crate::judge::growth::FleetUsage;
+use crate::judge::growth::FleetResourceUsage;
 use crate::judge::own_code::ApplicationFunctions;
-use crate::reading::{PushPeriod, Readings};
+use crate::reading::{AggregatedProfileValues, ConsecutivePushes};
 
 /// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per
 /// cell.
@@ -50,7 +50,7 @@ impl TimeSpan {
 
     /// Returns the last `length_ms` milliseconds of the span. A shorter span is returned unchanged.
     #[must_use]
-    pub fn keep_last_ms(self, length_ms: i64) -> Self {
+    pub fn truncate_to_last_ms(self, length_ms: i64) -> Self {
         Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
     }
 
@@ -170,7 +170,7 @@ impl ServiceProcesses {
     /// `is_snapshot_type` is true for snapshot values such as memory in use.
     pub fn from_readings(
         selector: Selector,
-        readings: &Readings,
+        readings: &AggregatedProfileValues,
         is_snapshot_type: bool,
         version_labels: &[String],
     ) -> Self {
@@ -210,7 +210,7 @@ impl ServiceProcesses {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
         let names = Vec::from_iter(
-            LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS)
+            LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT)
                 .filter(|name| differing.contains(name)),
         );
         for process in &self.processes {
@@ -256,10 +256,10 @@ impl ServiceProcesses {
 
     /// Returns the average resource use per process, such as CPU time per second, and the average number of running processes within
     /// `span`. Time in which no process ran is left out of both averages.
-    pub fn usage(&self, span: TimeSpan) -> FleetUsage {
+    pub fn average_resource_usage_in(&self, span: TimeSpan) -> FleetResourceUsage {
         let process_ms = self.time_in(span) as f64;
         let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersect_with(span))).max(1) as f64;
-        FleetUsage {
+        FleetResourceUsage {
             per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0),
             processes: process_ms / covered_ms,
         }
@@ -286,7 +286,7 @@ impl ServiceProcesses {
             [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
             _ => 1.0,
         };
-        self.usage(span).total_of_all_processes() * duty
+        self.average_resource_usage_in(span).total_of_all_processes() * duty
     }
 
     /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.
@@ -320,7 +320,7 @@ impl ServiceProcesses {
             differing.contains(name)
                 && self.processes.iter().map(key).collect::<BTreeSet<_>>().len() == self.processes.len()
         };
-        match LabelMeaning::list_label_names(&LabelMeaning::PROCESS_NAME_MEANINGS).find(is_enough) {
+        match LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS).find(is_enough) {
             Some(name) => vec![name.to_owned()],
             None => differing.into_iter().filter(|name| *name != self.version_label).map(str::to_owned).collect(),
         }
@@ -343,7 +343,7 @@ impl ServiceProcesses {
 /// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
 /// deployed, and is empty without such labels.
 pub fn environment_name_from_labels(labels: &Labels) -> String {
-    LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS)
+    LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT)
         .filter_map(|name| labels.get(name))
         .collect::<Vec<_>>()
         .join("/")
@@ -365,11 +365,11 @@ pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
     join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
 }
 
-fn to_points(periods: &[PushPeriod], are_states: bool) -> Vec<ProcessUsagePoint> {
-    let point = |periods: &[PushPeriod]| {
+fn to_points(periods: &[ConsecutivePushes], are_states: bool) -> Vec<ProcessUsagePoint> {
+    let point = |periods: &[ConsecutivePushes]| {
         let from_ms = periods[0].first_ms;
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
-        let held_ms: i64 = periods.iter().map(PushPeriod::represented_duration_ms).sum();
+        let held_ms: i64 = periods.iter().map(ConsecutivePushes::represented_duration_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
         // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a
         // rate.
@@ -380,6 +380,6 @@ fn to_points(periods: &[PushPeriod], are_states: bool) -> Vec<ProcessUsagePoint>
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
         ProcessUsagePoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };
-    let cell = |period: &PushPeriod| period.first_ms.div_euclid(USAGE_INTERVAL_MS);
+    let cell = |period: &ConsecutivePushes| period.first_ms.div_euclid(USAGE_INTERVAL_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::HOUR_MS;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::package::is_application_code;
-use flamelake_model::top_k::SourceTree;
+use flamelake_model::top_k::CallTreeOfDataSource;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
@@ -19,9 +19,9 @@ use super::fleet::{
     count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
-use crate::amount::format_rate_or_amount;
-use crate::finding::Restart;
-use crate::judge::growth::FleetUsage;
+use crate::amount::format_rate_or_amount_with_unit;
+use crate::finding::ProcessRestart;
+use crate::judge::growth::FleetResourceUsage;
 use crate::judge::noise::quantile;
 use crate::judge::subject::MeasuredResource;
 
@@ -86,7 +86,8 @@ pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
             values.push((node, value));
         }
     }
-    let stacks = SourceTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
+    let stacks =
+        CallTreeOfDataSource::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
     let sums = stacks.function_sums(&FunctionSelector::All);
     let push_count = push_count.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
@@ -99,7 +100,7 @@ pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
 
 /// A confirmed leak.
 #[derive(Clone, Debug)]
-pub struct Leak {
+pub struct MemoryOrGoroutineLeak {
     /// How many bytes or goroutines one process gains per hour.
     pub per_hour: f64,
     /// The estimated bytes or goroutines that all leaking processes together gain between two restarts.
@@ -117,20 +118,20 @@ pub struct Leak {
     /// before its next restart or the end of its profiles.
     pub ends: [ProfileSelection; 2],
     /// The restarts of the processes that were examined.
-    pub restarts: Vec<Restart>,
+    pub restarts: Vec<ProcessRestart>,
 }
 
-impl Leak {
+impl MemoryOrGoroutineLeak {
     /// Describes the leak as a phrase that follows the service's name, such as "keeps 12MiB more each hour in cache.add".
     pub fn describe(&self, resource: MeasuredResource, function: &str) -> String {
         let amount = match resource {
             MeasuredResource::Goroutines => {
-                format!("{} more goroutines", format_rate_or_amount(self.per_hour.max(1.0), "count"))
+                format!("{} more goroutines", format_rate_or_amount_with_unit(self.per_hour.max(1.0), "count"))
             }
             MeasuredResource::SampledMemory => {
-                format!("at least {} more", format_rate_or_amount(self.per_hour, "bytes"))
+                format!("at least {} more", format_rate_or_amount_with_unit(self.per_hour, "bytes"))
             }
-            _ => format!("{} more", format_rate_or_amount(self.per_hour, "bytes")),
+            _ => format!("{} more", format_rate_or_amount_with_unit(self.per_hour, "bytes")),
         };
         let [leaking, examined] = self.processes;
         let pods = if examined > 1 { format!(", in {leaking} of {examined} pods") } else { String::new() };
@@ -145,7 +146,7 @@ impl Leak {
 #[derive(Clone, Debug)]
 pub enum LeakVerdict {
     /// The function leaks.
-    Leaks(Box<Leak>),
+    Leaks(Box<MemoryOrGoroutineLeak>),
     /// The function does not qualify as a leak, but it has not stopped growing either.
     Unclear,
     /// The function's memory or goroutines have not grown recently in the newest processes.
@@ -173,7 +174,7 @@ pub struct LeakCheckPlan {
     /// The processes that are examined.
     fleet: ServiceProcesses,
     /// The average memory or goroutine usage of all processes, including those that are not examined.
-    usage: FleetUsage,
+    usage: FleetResourceUsage,
     /// The time span that is checked for leaks, which is the last day of the service's profiles.
     pub window: TimeSpan,
     /// The labels that distinguish the processes.
@@ -190,7 +191,7 @@ pub struct LeakCheckPlan {
 impl LeakCheckPlan {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
     pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, DetectableLeaks> {
-        let window = service.span().ok_or(DetectableLeaks::ShortLives)?.keep_last_ms(LEAK_WINDOW_MS);
+        let window = service.span().ok_or(DetectableLeaks::ShortLives)?.truncate_to_last_ms(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
             return Err(DetectableLeaks::TooEarly(window.from_ms + STEEP_MIN_MS));
         }
@@ -202,7 +203,7 @@ impl LeakCheckPlan {
             .for_each(|process| process.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
         fleet.processes.sort_by_key(ProcessUsageHistory::span);
-        let usage = fleet.usage(window);
+        let usage = fleet.average_resource_usage_in(window);
         fleet.processes.retain(|process| process.span().length_ms() >= UPTIME_MIN_MS);
         // The examined processes are spread evenly over the day, and include the newest.
         let all = fleet.processes.len();
@@ -300,7 +301,8 @@ impl LeakCheckPlan {
         let processes = &self.fleet.processes;
         let name = |uptime: &Uptime| name_of(&processes[uptime.process], &self.process_labels);
         let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
-        let restarts = restarts.map(|uptime| Restart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
+        let restarts =
+            restarts.map(|uptime| ProcessRestart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
         // Discard periods between restarts that are too short to examine, if they are only cut off by the start or end of the profiles.
         // Keep a short period that lies between two drops in usage, which count as restarts. Usage that drops twice in a short time is
         // evidence against a leak.
@@ -344,7 +346,7 @@ impl LeakCheckPlan {
         let is_older =
             |uptime: &Uptime| uptime.span.from_ms + HOUR_MS < first.span.from_ms && version(uptime) != version(first);
         let part = leaking as f64 / peers().count().max(1) as f64;
-        LeakVerdict::Leaks(Box::new(Leak {
+        LeakVerdict::Leaks(Box::new(MemoryOrGoroutineLeak {
             per_hour: sum(Uptime::rise) / rising_ms * HOUR_MS as f64,
             held: sum(Uptime::rise) / rising.len() as f64 * self.usage.processes * part,
             processes: [leaking, peers().count()],

@@ -24,13 +24,13 @@ const PEERS_MIN: usize = 2;
 const OVER_MEDIAN: f64 = 1.5;
 /// The minimum additional CPU use of an outlier, in nanoseconds per second.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
-/// Maximum number of processes that [`find_outliers`] tests in each of its two passes. The first pass tests processes with unusually high
+/// Maximum number of processes that [`find_cpu_outlier_processes`] tests in each of its two passes. The first pass tests processes with unusually high
 /// CPU use, and the second tests any process.
 const CONTRASTS_MAX: usize = 8;
 
 /// An episode in which one process used clearly more CPU than its peers.
 #[derive(Clone, Debug)]
-pub struct Outlier {
+pub struct CpuOutlierProcess {
     /// The name of the process.
     pub process: String,
     /// The labels of the process.
@@ -57,18 +57,21 @@ pub struct Outlier {
 
 /// Finds the processes that use clearly more CPU than others with the same version and environment. For each, it returns the most recent
 /// period in which that happened.
-pub fn find_outliers(processes: &ServiceProcesses, read_stacks: StackReader<'_>) -> Vec<Outlier> {
+pub fn find_cpu_outlier_processes(
+    processes: &ServiceProcesses,
+    read_stacks: StackReader<'_>,
+) -> Vec<CpuOutlierProcess> {
     let split = |(_, own): (String, ServiceProcesses)| {
         own.versions().into_iter().map(move |version| own.filter_by_version(&version.name))
     };
     let groups: Vec<ServiceProcesses> = processes.split_by_environment().into_iter().flat_map(split).collect();
-    let mut outliers: Vec<Outlier> = Vec::new();
+    let mut outliers: Vec<CpuOutlierProcess> = Vec::new();
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
-            Reverse((span.until_ms / USAGE_INTERVAL_MS, process.amount_in(span.keep_last_ms(HOUR_MS)) as i64))
+            Reverse((span.until_ms / USAGE_INTERVAL_MS, process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64))
         });
         for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
             let name = name_of(process, &group.distinguishing_label_names());
@@ -78,9 +81,16 @@ pub fn find_outliers(processes: &ServiceProcesses, read_stacks: StackReader<'_>)
             }
             match (
                 known,
-                try_process(group, process, if factor > 0.0 { span } else { span.keep_last_ms(HOUR_MS) }, read_stacks),
+                try_process(
+                    group,
+                    process,
+                    if factor > 0.0 { span } else { span.truncate_to_last_ms(HOUR_MS) },
+                    read_stacks,
+                ),
             ) {
-                (Some(at), Some(newer)) => outliers[at] = Outlier { span: outliers[at].span.join(newer.span), ..newer },
+                (Some(at), Some(newer)) => {
+                    outliers[at] = CpuOutlierProcess { span: outliers[at].span.join(newer.span), ..newer }
+                }
                 (_, found) => outliers.extend(found),
             }
         }
@@ -116,9 +126,9 @@ fn try_process(
     process: &ProcessUsageHistory,
     span: TimeSpan,
     stacks: StackReader<'_>,
-) -> Option<Outlier> {
+) -> Option<CpuOutlierProcess> {
     let labels = group.distinguishing_label_names();
-    let hour = span.keep_last_ms(HOUR_MS);
+    let hour = span.truncate_to_last_ms(HOUR_MS);
     // Build a selector for the other processes, with which this one is compared. A selector cannot exclude a combination of labels, so it
     // must use a single `!=` matcher. Choose the label for which that matcher keeps the most other processes.
     let others = |name: &str| -> Vec<&ProcessUsageHistory> {
@@ -130,7 +140,7 @@ fn try_process(
     let peers = ServiceProcesses::new(selector, others(name).into_iter().cloned().collect(), &[]);
     let own = ServiceProcesses::new(group.select(process, &labels), vec![process.clone()], &[]);
     let sides = [peers.select_profiles_in(hour), own.select_profiles_in(hour)];
-    let usage = [peers.usage(hour), own.usage(hour)];
+    let usage = [peers.average_resource_usage_in(hour), own.average_resource_usage_in(hour)];
     let trees = sides.each_ref().map(stacks);
     let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
@@ -160,7 +170,7 @@ fn try_process(
     let read_period =
         |at: usize| call_paths.map_tree(&stacks(&own.select_profiles_in(TimeSpan::new(edge(at), edge(at + 1)))));
     let judged = judge(&std::array::from_fn::<_, PERIOD_COUNT, _>(read_period).each_ref())?;
-    Some(Outlier {
+    Some(CpuOutlierProcess {
         process: name_of(process, &labels),
         labels: process.labels.clone(),
         version: group.version_of(process).to_owned(),

@@ -11,10 +11,10 @@ use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::judge::contrast::{DEGREES_OF_FREEDOM_MIN, SAMPLES_MIN, SHOWN_FRACTION_MIN};
 use crate::judge::controls::ExpectedCost;
-use crate::judge::explanation::Explanation;
+use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::{CostGrowth, describe_indirect_growth, format_rate};
 use crate::judge::kinds::learn_kinds;
-use crate::judge::runtime_work::{COLLECTOR, RuntimeWork};
+use crate::judge::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use crate::judge::subject::MeasuredResource;
 use crate::percent::format_percent;
 
@@ -59,7 +59,7 @@ pub struct RegressionOnset {
     /// a caller of the reported function. Empty if the reported function itself is measured.
     pub measured_function: String,
     /// The likely cause of the growth.
-    pub explanation: Explanation,
+    pub explanation: CostGrowthExplanation,
 }
 
 /// A function that costs more than it did before, even after allowing for changes in traffic.
@@ -100,18 +100,22 @@ pub struct RegressionInEnvironment {
 
 impl Regression {
     /// Whether the regression is still present in any environment.
-    pub fn is_open(&self) -> bool {
+    pub fn is_still_present(&self) -> bool {
         self.courses.iter().any(|course| course.is_open)
     }
 
     /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
     /// Both costs are in the profile type's unit per second.
-    pub fn describe(&self, resource: MeasuredResource, service_cost_per_second: f64) -> (CostGrowth, String) {
-        let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
+    pub fn compute_growth_and_description(
+        &self,
+        resource: MeasuredResource,
+        service_cost_per_second: f64,
+    ) -> (CostGrowth, String) {
+        let courses = || self.courses.iter().filter(|course| course.is_open == self.is_still_present());
         let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
         let is_projected =
-            self.is_open() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
+            self.is_still_present() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
         let amount = format!("{} for all pods", format_rate(resource, growth.additional_cost()));
@@ -202,7 +206,7 @@ impl Regression {
         let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
         // Measure which share of the environment's cost comes from the affected versions. Use only the last affected hour, so that an
         // earlier canary phase does not lower that share.
-        let end = span_of(&slices).keep_last_ms(SIDE_MS);
+        let end = span_of(&slices).truncate_to_last_ms(SIDE_MS);
         let reach = versions.iter().map(|version| fleet.filter_by_version(version).amount_in(end)).sum::<f64>()
             / fleet.amount_in(end).max(1.0);
         let affected = reach * fleet.mean_usage_per_second(span_of(&slices));
@@ -233,7 +237,8 @@ impl Regression {
             history = timeline.history(later[later.len() / 2].span.until_ms, &[self.since_ms]);
         }
         let name = if self.onset.measured_function.is_empty() { &self.function } else { &self.onset.measured_function };
-        let collects = RuntimeWork::from_function_name(name) == Some(RuntimeWork::GarbageCollection);
+        let collects =
+            LanguageRuntimeActivity::from_function_name(name) == Some(LanguageRuntimeActivity::GarbageCollection);
         let function = call_paths.find(COLLECTOR).filter(|_| collects).or_else(|| call_paths.find(name));
         let kinds = learn_kinds(call_paths, &history);
         let paths = function.map_or(&[][..], |found| &found.paths);

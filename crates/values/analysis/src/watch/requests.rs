@@ -43,7 +43,7 @@ impl Requests {
             let differs = |place: &LabelMeaning, own| {
                 place.find_label_value(&series.labels).zip(place.find_label_value(own)).is_some_and(|(a, b)| a != b)
             };
-            let agrees = |own| !LabelMeaning::DEPLOYMENT_LOCATION_MEANINGS.iter().any(|place| differs(place, own));
+            let agrees = |own| !LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT.iter().any(|place| differs(place, own));
             fleet
                 .processes
                 .iter()
@@ -57,7 +57,7 @@ impl Requests {
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
             let used = || {
                 environment
-                    .usage(TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS))
+                    .average_resource_usage_in(TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS))
                     .total_of_all_processes()
             };
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;

@@ -8,7 +8,7 @@ use flamelake_model::{HOUR_MS, MINUTE_MS};
 use super::fleet::{ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
-use crate::judge::growth::FleetUsage;
+use crate::judge::growth::FleetResourceUsage;
 use crate::judge::kinds::CostHistory;
 use crate::judge::subject::MeasuredResource;
 
@@ -137,7 +137,7 @@ impl<'a> Timeline<'a> {
         let stages = Stage::list(&fleet);
         let parts = [
             fleet.select_profiles_in(fleet.span()?),
-            stages.last().map(|stage| stage.fleet.select_profiles_in(stage.span().keep_last_ms(3 * SIDE_MS)))?,
+            stages.last().map(|stage| stage.fleet.select_profiles_in(stage.span().truncate_to_last_ms(3 * SIDE_MS)))?,
         ];
         let call_paths = CallPaths::new(subject.usual_sample(), parts.each_ref().map(stacks).each_ref());
         let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
@@ -226,12 +226,12 @@ impl<'a> Timeline<'a> {
     }
 
     fn to_side<'b>(&'b self, slices: &'b [&'b Slice]) -> ContrastSide<'b> {
-        let mut usage = FleetUsage::default();
+        let mut usage = FleetResourceUsage::default();
         let mut starts = 0;
         let process_ms: i64 = slices.iter().map(|slice| slice.process_ms).sum();
         for Slice { stage, span, .. } in slices {
             let Stage { fleet, runs, .. } = &self.stages[*stage];
-            let own = fleet.usage(*span);
+            let own = fleet.average_resource_usage_in(*span);
             usage.per_process += own.per_process / slices.len() as f64;
             usage.processes += own.processes / slices.len() as f64;
             // Count the processes that started while their version was already running, because their warm-up adds noise. Skip those that

@@ -14,9 +14,9 @@ use std::ops::AddAssign;
 use flamelake_model::tree::{ROOT_NODE, TRUNCATED_NODE_NAME};
 
 use super::WeightedTree;
-use crate::cost::Cost;
-use crate::reading::Reading;
-use crate::report::CallRow;
+use crate::cost::SampleCost;
+use crate::reading::AggregatedProfileValue;
+use crate::report::CallerOrCalleeRow;
 
 /// Limits on the size of a list of callers or callees.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +29,12 @@ pub struct CallListLimits {
 
 impl WeightedTree {
     /// Lists a function and its callers in preorder, costliest first. The list is empty if the function has no cost.
-    pub fn callers(&self, function: &str, limits: CallListLimits, total: &Reading) -> Vec<CallRow> {
+    pub fn callers(
+        &self,
+        function: &str,
+        limits: CallListLimits,
+        total: &AggregatedProfileValue,
+    ) -> Vec<CallerOrCalleeRow> {
         let frames = Frames::new(self, Some(function));
         let step = |path: Path, next: &mut Vec<Path>| {
             let caller = frames.parents[path.at as usize];
@@ -40,7 +45,12 @@ impl WeightedTree {
 
     /// Lists a function and its callees in preorder, costliest first. If `function` is `None`, the whole call tree is listed, and recursive
     /// calls are not merged.
-    pub fn callees(&self, function: Option<&str>, limits: CallListLimits, total: &Reading) -> Vec<CallRow> {
+    pub fn callees(
+        &self,
+        function: Option<&str>,
+        limits: CallListLimits,
+        total: &AggregatedProfileValue,
+    ) -> Vec<CallerOrCalleeRow> {
         let frames = Frames::new(self, function);
         let mut first_child = vec![ROOT_NODE; frames.names.len()];
         let mut next_sibling = vec![ROOT_NODE; frames.names.len()];
@@ -163,8 +173,8 @@ impl<'a> Frames<'a> {
         starts: Vec<Path>,
         step: impl Fn(Path, &mut Vec<Path>),
         limits: CallListLimits,
-        total: &Reading,
-    ) -> Vec<CallRow> {
+        total: &AggregatedProfileValue,
+    ) -> Vec<CallerOrCalleeRow> {
         let root = self.candidate(name, None, starts);
         if root.costs.total.is_zero() {
             return Vec::new();
@@ -239,8 +249,9 @@ struct Listed<'a> {
     rest: ExactCosts,
 }
 
-fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &Reading) -> Vec<CallRow> {
-    let to_amount = |cost: ExactCost| Cost { sum: cost.sum, value: tree.to_value(cost.units) }.to_amount(total);
+fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &AggregatedProfileValue) -> Vec<CallerOrCalleeRow> {
+    let to_amount =
+        |cost: ExactCost| SampleCost { sum: cost.sum, value: tree.to_value(cost.units) }.to_amount_with_share(total);
     let mut rows = Vec::new();
     // Each entry is a row index and a flag. An entry with the flag set is popped after that row's children, and adds one row with the sum
     // of the omitted children.
@@ -251,7 +262,7 @@ fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &Reading) -> V
             if other { (row.depth + 1, TRUNCATED_NODE_NAME, row.rest) } else { (row.depth, row.name, row.costs) };
         let own = to_amount(costs.own);
         let total = to_amount(costs.total);
-        rows.push(CallRow { depth, function: name.to_owned(), own, total, other });
+        rows.push(CallerOrCalleeRow { depth, function: name.to_owned(), own, total, other });
         if !other {
             todo.extend((!row.rest.total.is_zero()).then_some((at, true)));
             todo.extend(row.children.iter().rev().map(|child| (*child, false)));

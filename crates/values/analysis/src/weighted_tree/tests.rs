@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::report::CallRow;
+use crate::report::CallerOrCalleeRow;
 use crate::report::tests::cores;
 
 const RECURSIVE: &str = "main;a;f;x 1, main;b;f;x 2, main;b;f;y 4, main;b;f;g;f;x 8, main;b 16, main;c 32";
@@ -19,13 +19,13 @@ fn weighted(parts: &[(&str, f64)]) -> WeightedTree {
         for (path, value) in stacks.split(", ").filter_map(|line| line.rsplit_once(' ')) {
             tree.add(path.split(';'), value.parse().unwrap());
         }
-        all.add(tree, *factor);
+        all.add_tree_with_weight(tree, *factor);
     }
     all
 }
 
-fn lines(rows: &[CallRow]) -> Vec<String> {
-    let line = |row: &CallRow| {
+fn lines(rows: &[CallerOrCalleeRow]) -> Vec<String> {
+    let line = |row: &CallerOrCalleeRow| {
         let mark = if row.other { "*" } else { "" };
         format!("{}{}{mark} {}", " ".repeat(row.depth), row.function, row.total.value)
     };
@@ -102,9 +102,9 @@ fn weights_decide_the_order_and_the_widths() {
 }
 
 /// Maps the path of each row, from the function on, to its own sum and its total.
-fn by_path(rows: &[CallRow]) -> BTreeMap<Vec<String>, (i64, i64)> {
+fn by_path(rows: &[CallerOrCalleeRow]) -> BTreeMap<Vec<String>, (i64, i64)> {
     let mut path = Vec::new();
-    let entry = |row: &CallRow| {
+    let entry = |row: &CallerOrCalleeRow| {
         path.truncate(row.depth);
         path.push(row.function.clone());
         (path.clone(), (row.own.sum, row.total.sum))
@@ -125,7 +125,7 @@ fn tables_are_as_in_the_shared_cases() {
         callees: BTreeMap<String, i64>,
     }
     let cases: Vec<CallsCase> = serde_json::from_str(include_str!("../../testdata/calls.json")).unwrap();
-    let totals = |rows: Vec<CallRow>| -> BTreeMap<String, i64> {
+    let totals = |rows: Vec<CallerOrCalleeRow>| -> BTreeMap<String, i64> {
         by_path(&rows).into_iter().map(|(path, (_, total))| (path.join(";"), total)).collect()
     };
     assert!(!cases.is_empty());
@@ -160,7 +160,7 @@ proptest! {
             (call..stack.len()).for_each(|end| add(&mut down, stack[call..=end].to_vec(), end + 1 == stack.len()));
         }
         let mut all = WeightedTree::default();
-        all.add(tree, 1.0);
+        all.add_tree_with_weight(tree, 1.0);
         prop_assert_eq!(by_path(&all.callers("f", ALL, &cores(1.0))), up);
         prop_assert_eq!(by_path(&all.callees(Some("f"), ALL, &cores(1.0))), down);
     }

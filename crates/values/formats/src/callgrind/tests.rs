@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use proptest::prelude::*;
 
-use crate::Format;
+use crate::ProfileFileFormat;
 use crate::shown::{decode_any_format, own_costs, render_file};
 
 const COMPRESSED: &str = "# callgrind format\npositions: instr line\nevents: Ir\nob=(1) shop\nfl=(1) a.c\nfn=(1) main\n0x10 7 1\n\
@@ -87,5 +87,5 @@ proptest! {
 
 #[test]
 fn fuzz_callgrind() {
-    crate::recorded::fuzz(Format::Callgrind, "xdebug", &[COMPRESSED.as_bytes()]);
+    crate::recorded::fuzz(ProfileFileFormat::Callgrind, "xdebug", &[COMPRESSED.as_bytes()]);
 }

@@ -15,7 +15,7 @@ use super::{BODY_PER_PROFILE_MAX, File, Node, SampledNode};
 use crate::json::{self, Integer, Number, Text};
 use crate::series::SeriesList;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, DecodedBody, FormatError, IngestQueryParams};
+use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
 /// Maximum number of profiles in a trace. Each becomes a series.
 const PROFILES_MAX: usize = 1000;
@@ -87,7 +87,7 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<DecodedBody, FormatError> {
+) -> Result<DecodedRequestBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
@@ -121,7 +121,7 @@ pub(crate) fn series(
         let name = if *number == 1 { thread.to_owned() } else { format!("{thread} {number}") };
         series.push(source.series_from_tables(service, kind, &[("profile_name", &name)], tables))?;
     }
-    Ok(DecodedBody { skipped, ..series.into() })
+    Ok(DecodedRequestBody { skipped, ..series.into() })
 }
 
 /// Whether most of the profile at index `own` overlaps a longer profile of the same thread. Keeping both would count that time twice. Such

@@ -1,32 +1,34 @@
 //! Recognises profiler files that must be converted before they are pushed, so that the error can
 //! name the format and the conversion command.
 
-use super::DetectError;
+use super::FormatDetectionError;
 use crate::text::lines;
 
-const MEMRAY: DetectError =
-    DetectError::Foreign { what: "a memray capture", advice: "convert it with `memray transform speedscope FILE`" };
-const HEAPTRACK: DetectError = DetectError::Foreign {
+const MEMRAY: FormatDetectionError = FormatDetectionError::Foreign {
+    what: "a memray capture",
+    advice: "convert it with `memray transform speedscope FILE`",
+};
+const HEAPTRACK: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a heaptrack capture",
     advice: "convert it with `heaptrack_print FILE --flamegraph-cost-type peak -F stacks.txt`, and send the stacks as inuse_space \
              (--kind inuse_space, or a name that ends in .inuse_space)",
 };
-const MASSIF: DetectError = DetectError::Foreign {
+const MASSIF: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a Valgrind massif file",
     advice: "run massif with --xtree-memory=full, and send the file xtmemory.kcg.PID that it then writes",
 };
-const CACHEGRIND: DetectError = DetectError::Foreign {
+const CACHEGRIND: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a Valgrind cachegrind file, which records no calls",
     advice: "record with `valgrind --tool=callgrind --cache-sim=yes`, and send that file",
 };
 /// The error for a trace of Apple's Instruments, which is a directory, and for files exported from
 /// such a trace.
-pub const INSTRUMENTS_TRACE_ERROR: DetectError = DetectError::Foreign {
+pub const INSTRUMENTS_TRACE_ERROR: FormatDetectionError = FormatDetectionError::Foreign {
     what: "an Instruments trace",
     advice: "export its table time-profile with `xctrace export`, and fold that with inferno-collapse-xctrace; or open the trace or a \
              deep copy of its call tree in speedscope, and send what speedscope exports",
 };
-const FIREFOX_BINARY: DetectError = DetectError::Foreign {
+const FIREFOX_BINARY: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a binary profile of the Firefox Profiler",
     advice: "save it as JSON, for example with `samply record -o profile.json.gz`",
 };
@@ -40,7 +42,7 @@ fn mentions(body: &[u8], word: &str) -> bool {
     memchr::memmem::find(&body[..body.len().min(INSPECTED_BYTES)], word.as_bytes()).is_some()
 }
 
-pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
+pub(super) fn binary(body: &[u8]) -> Option<FormatDetectionError> {
     let is_archive = body.starts_with(b"PK\x03\x04") || body.get(257..262) == Some(b"ustar");
     match () {
         () if body.starts_with(b"memray\0") => Some(MEMRAY),
@@ -61,7 +63,7 @@ fn is_heaptrack(body: &[u8]) -> bool {
         && lines.next().is_some_and(|line| matches!(line, [b'x' | b'X' | b'I', b' ', ..]))
 }
 
-pub(super) fn text(text: &str) -> Option<DetectError> {
+pub(super) fn text(text: &str) -> Option<FormatDetectionError> {
     const HEAD_LINES: usize = 12;
     let head = || lines(text).map(|(_, line)| line.trim()).filter(|line| !line.is_empty()).take(HEAD_LINES);
     let first = head().next()?;

@@ -1,9 +1,9 @@
 //! Recognises files that are mistaken for profiles or arrive in their place, so that the error can name the file type and suggest a fix.
 
-use super::DetectError;
+use super::FormatDetectionError;
 
-fn foreign(what: &'static str, advice: &'static str) -> DetectError {
-    DetectError::Foreign { what, advice }
+fn foreign(what: &'static str, advice: &'static str) -> FormatDetectionError {
+    FormatDetectionError::Foreign { what, advice }
 }
 
 const UNPACK: &str = "unpack it first";
@@ -11,7 +11,7 @@ const ITS_PROFILE: &str = "send the profile that it was generated from";
 const PERF_SCRIPT: &str = "send the output of `perf script`";
 
 /// Recognises binary files by their magic bytes.
-pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
+pub(super) fn binary(body: &[u8]) -> Option<FormatDetectionError> {
     const KNOWN: [(&[u8], &str, &str); 14] = [
         (b"PERFILE2", "a binary perf.data file from `perf record`", PERF_SCRIPT),
         (b"JAVA PROFILE ", "a heap dump of a JVM", "send a recording of the Java Flight Recorder"),
@@ -65,7 +65,7 @@ const HTTP_ERRORS: [&str; 9] = [
 ];
 
 /// Recognises text files by their beginning.
-pub(super) fn text(text: &str) -> Option<DetectError> {
+pub(super) fn text(text: &str) -> Option<FormatDetectionError> {
     let start = text.trim_start();
     let begins = |words: &[&str]| {
         words.iter().any(|word| start.get(..word.len()).is_some_and(|own| own.eq_ignore_ascii_case(word)))
@@ -117,7 +117,7 @@ fn is_log(text: &str) -> bool {
 
 /// Recognises reports of other profilers by phrases in their first lines. Call it only for text that is not stacks, because a function name
 /// could contain any phrase.
-pub(super) fn report(text: &str) -> Option<DetectError> {
+pub(super) fn report(text: &str) -> Option<FormatDetectionError> {
     const HEAD_LINES: usize = 20;
     const KNOWN: [(&str, &str, &str); 11] = [
         ("Showing nodes accounting for ", "a report of `go tool pprof`", ITS_PROFILE),

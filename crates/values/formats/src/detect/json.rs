@@ -5,30 +5,30 @@ use std::fmt;
 
 use serde::de::{Deserializer as _, Error as _, IgnoredAny, MapAccess, Visitor};
 
-use super::DetectError;
-use crate::{Format, cpuprofile};
+use super::FormatDetectionError;
+use crate::{ProfileFileFormat, cpuprofile};
 
-const TRACE: DetectError = DetectError::Foreign {
+const TRACE: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a trace of events without CPU samples",
     advice: "record a CPU profile (.cpuprofile), or a trace with JavaScript samples in Chrome's Performance panel",
 };
-const HERMES: DetectError = DetectError::Foreign {
+const HERMES: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a trace with its samples in stackFrames, as Hermes writes it",
     advice: "open it in speedscope, and send the file that it exports",
 };
-const GECKO: DetectError = DetectError::Foreign {
+const GECKO: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a profile of Firefox in the unprocessed Gecko format",
     advice: "open it in the Firefox Profiler, and send the file that it saves",
 };
 
 /// Detects which JSON format a text has. Returns `None` if the text is not JSON.
-pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
+pub(super) fn format(text: &str) -> Option<Result<ProfileFileFormat, FormatDetectionError>> {
     let start = skip_comments(text);
     // A bracket alone is not enough: `{main}` is a PHP frame, and `[unknown]` a native one.
     let is_object = start.strip_prefix('{').is_some_and(|rest| rest.trim_start().starts_with(['"', '}']));
     let is_list = start.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['{', ']']));
     if is_list {
-        return Some(check_content(Format::ChromeTrace, text));
+        return Some(check_content(ProfileFileFormat::ChromeTrace, text));
     }
     if !is_object {
         return None;
@@ -42,12 +42,12 @@ pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
 
 /// Rejects files that have the top-level keys of a supported format but are an unsupported variant
 /// of it.
-fn check_content(format: Format, text: &str) -> Result<Format, DetectError> {
+fn check_content(format: ProfileFileFormat, text: &str) -> Result<ProfileFileFormat, FormatDetectionError> {
     match format {
-        Format::ChromeTrace if !cpuprofile::trace::has_samples(text) => {
+        ProfileFileFormat::ChromeTrace if !cpuprofile::trace::has_samples(text) => {
             Err(if text.contains("\"stackFrames\"") && text.contains("\"sf\"") { HERMES } else { TRACE })
         }
-        Format::Firefox if !text.contains("\"preprocessedProfileVersion\"") => Err(GECKO),
+        ProfileFileFormat::Firefox if !text.contains("\"preprocessedProfileVersion\"") => Err(GECKO),
         format => Ok(format),
     }
 }
@@ -95,28 +95,34 @@ impl Keys {
     }
 
     /// Returns the format if the keys seen so far identify it with certainty.
-    fn certain_format(&self) -> Option<Format> {
+    fn certain_format(&self) -> Option<ProfileFileFormat> {
         let has = |key| self.has(key);
         match () {
-            () if has("resourceProfiles") || has("resource_profiles") => Some(Format::OtlpJson),
-            () if has("flamebearer") => Some(Format::Flamebearer),
-            () if has("traceEvents") => Some(Format::ChromeTrace),
-            () if has("meta") && has("threads") => Some(Format::Firefox),
-            () if has("shared") && has("profiles") => Some(Format::Speedscope),
-            () if has("nodes") && (has("samples") || has("timeDeltas") || has("startTime")) => Some(Format::CpuProfile),
-            () if has("frames") && has("mode") && (has("interval") || has("samples")) => Some(Format::Stackprof),
+            () if has("resourceProfiles") || has("resource_profiles") => Some(ProfileFileFormat::OtlpJson),
+            () if has("flamebearer") => Some(ProfileFileFormat::Flamebearer),
+            () if has("traceEvents") => Some(ProfileFileFormat::ChromeTrace),
+            () if has("meta") && has("threads") => Some(ProfileFileFormat::Firefox),
+            () if has("shared") && has("profiles") => Some(ProfileFileFormat::Speedscope),
+            () if has("nodes") && (has("samples") || has("timeDeltas") || has("startTime")) => {
+                Some(ProfileFileFormat::CpuProfile)
+            }
+            () if has("frames") && has("mode") && (has("interval") || has("samples")) => {
+                Some(ProfileFileFormat::Stackprof)
+            }
             () => None,
         }
     }
 
-    fn format(&self) -> Result<Format, DetectError> {
-        let foreign = |what, advice| Err(DetectError::Foreign { what, advice });
+    fn format(&self) -> Result<ProfileFileFormat, FormatDetectionError> {
+        let foreign = |what, advice| Err(FormatDetectionError::Foreign { what, advice });
         match self.certain_format() {
             Some(format) => Ok(format),
-            None if self.has("$schema") || self.has("shared") || self.has("profiles") => Ok(Format::Speedscope),
+            None if self.has("$schema") || self.has("shared") || self.has("profiles") => {
+                Ok(ProfileFileFormat::Speedscope)
+            }
             // Old Chrome files have their tree under `head`. Debuggers save the whole response, which has the key `profile`.
-            None if self.has("head") || self.has("profile") => Ok(Format::CpuProfile),
-            None if self.has("dictionary") => Ok(Format::OtlpJson),
+            None if self.has("head") || self.has("profile") => Ok(ProfileFileFormat::CpuProfile),
+            None if self.has("dictionary") => Ok(ProfileFileFormat::OtlpJson),
             None if self.has("snapshot") => foreign("a heap snapshot of V8", "record a CPU profile (.cpuprofile)"),
             None => foreign("JSON, but not a profile in a supported format", "see docs/ingest.md for the formats"),
         }

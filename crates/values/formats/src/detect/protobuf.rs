@@ -1,13 +1,15 @@
 //! Detects protobuf formats. Messages carry no type name, so the format is inferred from the
 //! structure of their first field.
 
-use flamelake_pprof::reader::{BYTES, FIXED32, FIXED64, ProtobufReader, VARINT};
+use flamelake_pprof::reader::{
+    ProtobufReader, WIRE_TYPE_FIXED32, WIRE_TYPE_FIXED64, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT,
+};
 
-use crate::Format;
+use crate::ProfileFileFormat;
 
 /// Distinguishes pprof from OTLP by field 1. In pprof, that field (`sample_type`) contains only
 /// numbers. In OTLP (`resource_profiles`), it contains only messages.
-pub(super) fn format(body: &[u8]) -> Option<Format> {
+pub(super) fn format(body: &[u8]) -> Option<ProfileFileFormat> {
     // The whole body must be a valid message.
     if fields(body).any(|field| field.is_none()) {
         return None;
@@ -28,8 +30,8 @@ pub(super) fn format(body: &[u8]) -> Option<Format> {
     let numbers = fields(inner).flatten().all(|(number, wire)| number <= 2 && matches!(wire, Wire::Number));
     let messages = fields(inner).flatten().all(|(_, wire)| matches!(wire, Wire::Bytes(_)));
     match (numbers, messages) {
-        (true, _) => Some(Format::Pprof),
-        (false, true) if !others => Some(Format::Otlp),
+        (true, _) => Some(ProfileFileFormat::Pprof),
+        (false, true) if !others => Some(ProfileFileFormat::Otlp),
         _ => None,
     }
 }
@@ -56,8 +58,10 @@ fn fields(message: &[u8]) -> impl Iterator<Item = Option<(u32, Wire<'_>)>> {
 
 fn field<'a>(rest: &mut ProtobufReader<'a>) -> Option<(u32, Wire<'a>)> {
     match rest.tag().ok()? {
-        (number, BYTES) => Some((number, Wire::Bytes(rest.bytes().ok()?))),
-        (number, wire @ (VARINT | FIXED32 | FIXED64)) => rest.skip(number, wire).ok().map(|()| (number, Wire::Number)),
+        (number, WIRE_TYPE_LENGTH_DELIMITED) => Some((number, Wire::Bytes(rest.bytes().ok()?))),
+        (number, wire @ (WIRE_TYPE_VARINT | WIRE_TYPE_FIXED32 | WIRE_TYPE_FIXED64)) => {
+            rest.skip(number, wire).ok().map(|()| (number, Wire::Number))
+        }
         _ => None,
     }
 }

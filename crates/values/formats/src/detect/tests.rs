@@ -13,7 +13,7 @@ fn otlp() -> Vec<u8> {
 }
 
 fn is(body: &[u8]) -> Option<&'static str> {
-    Format::detect(body).ok().map(Format::name)
+    ProfileFileFormat::detect(body).ok().map(ProfileFileFormat::name)
 }
 
 #[test]
@@ -153,24 +153,27 @@ fn what_is_no_profile_is_called_by_its_name() {
         (br#"{"snapshot":{"meta":{}}}"#, "a heap snapshot"),
         (b"a;b 1\na;c\na;d\na;e\n", "1 of 4 lines end in a count"),
     ] {
-        let told = Format::detect(body).unwrap_err().to_string();
+        let told = ProfileFileFormat::detect(body).unwrap_err().to_string();
         assert!(told.contains(says), "{told}");
     }
     for mark in [&b"ustar\x0000"[..], b"ustar  \0"] {
         let tar = [b"stacks.folded".as_slice(), &[0; 244], mark].concat();
-        assert!(Format::detect(&tar).unwrap_err().to_string().contains("a tar archive"));
+        assert!(ProfileFileFormat::detect(&tar).unwrap_err().to_string().contains("a tar archive"));
     }
     assert_eq!(is(format!("{}mustard 3\n", "m;".repeat(128)).as_bytes()), Some("folded"));
     let gperftools: Vec<u8> = [0_u64, 3, 0, 10_000, 0, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
-    assert!(Format::detect(&gperftools).unwrap_err().to_string().contains("gperftools"));
+    assert!(ProfileFileFormat::detect(&gperftools).unwrap_err().to_string().contains("gperftools"));
 }
 
 #[test]
 fn words_and_formats_are_the_same() {
-    for format in Format::ALL {
-        assert_eq!(Format::from_name(format.name()), Some(format));
+    for format in ProfileFileFormat::ALL {
+        assert_eq!(ProfileFileFormat::from_name(format.name()), Some(format));
     }
-    assert_eq!((Format::from_name("groups"), Format::from_name("nope")), (Some(Format::Folded), None));
+    assert_eq!(
+        (ProfileFileFormat::from_name("groups"), ProfileFileFormat::from_name("nope")),
+        (Some(ProfileFileFormat::Folded), None)
+    );
 }
 
 #[test]
@@ -185,7 +188,7 @@ fn fuzz_what_a_file_is() {
         b"a 1 [000] 1.5: 3 cycles:u: \n\t1f main+0x1 (a)\n  a.c:1\n".to_vec(),
     ];
     fuzz::fuzz_with_mutations("format", &corpus, |body| {
-        let _ = Format::detect(body);
+        let _ = ProfileFileFormat::detect(body);
     });
 }
 
@@ -201,9 +204,9 @@ fn what_only_looks_like_stacks_is_refused_by_name() {
         ),
         ("heap profile: 23: 4567 [ 2000: 1234567] @ heapprofile\n", "a heap profile of gperftools"),
     ] {
-        let error = Format::detect(text.as_bytes()).unwrap_err().to_string();
+        let error = ProfileFileFormat::detect(text.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(what), "{error}");
     }
-    assert_eq!(Format::detect(b"2026-12-23 10:00;main;work 3\n"), Ok(Format::Folded));
-    assert_eq!(Format::detect(b"requests==2.31\nnumpy==2.0\n"), Err(DetectError::Unknown));
+    assert_eq!(ProfileFileFormat::detect(b"2026-12-23 10:00;main;work 3\n"), Ok(ProfileFileFormat::Folded));
+    assert_eq!(ProfileFileFormat::detect(b"requests==2.31\nnumpy==2.0\n"), Err(FormatDetectionError::Unknown));
 }

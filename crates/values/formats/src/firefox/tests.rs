@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::shown::{decode_any_format, own_costs, render_file};
-use crate::{Format, ProfileContent};
+use crate::{ProfileContent, ProfileFileFormat};
 
 const META: &str = r#""meta":{"preprocessedProfileVersion":49,"interval":0.5,"startTime":1795359000000,"sampleUnits":{"threadCPUDelta":"µs"}}"#;
 const TEXTS: &str = r#""stringArray":["main","draw","app.js"]"#;
@@ -100,5 +100,5 @@ proptest! {
 
 #[test]
 fn fuzz_firefox() {
-    crate::recorded::fuzz(Format::Firefox, "samply", &[file(SAMPLES).as_bytes(), newest().as_bytes()]);
+    crate::recorded::fuzz(ProfileFileFormat::Firefox, "samply", &[file(SAMPLES).as_bytes(), newest().as_bytes()]);
 }

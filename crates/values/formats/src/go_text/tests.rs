@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use proptest::prelude::*;
 
-use crate::Format;
+use crate::ProfileFileFormat;
 use crate::shown::{decode_any_format, own_costs, render_file};
 use crate::tests::frames;
 
@@ -85,5 +85,5 @@ proptest! {
 
 #[test]
 fn fuzz_go_text() {
-    crate::recorded::fuzz(Format::GoText, "go-", &[DUMP.as_bytes()]);
+    crate::recorded::fuzz(ProfileFileFormat::GoText, "go-", &[DUMP.as_bytes()]);
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use proptest::prelude::*;
 
-use crate::Format;
+use crate::ProfileFileFormat;
 use crate::shown::{decode_any_format, own_costs, render_file};
 
 const NAMED: &str = "--- symbol\nbinary=shop\n0x10 prof_backtrace\n0x1f _rjem_malloc<0000000000023910>\n\
@@ -60,5 +60,5 @@ proptest! {
 
 #[test]
 fn fuzz_jemalloc() {
-    crate::recorded::fuzz(Format::Jemalloc, "jemalloc", &[NAMED.as_bytes()]);
+    crate::recorded::fuzz(ProfileFileFormat::Jemalloc, "jemalloc", &[NAMED.as_bytes()]);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::reader::{BYTES, ProtobufReader, VARINT};
+use flamelake_pprof::reader::{ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 use flamelake_testkit::wire;
 
 use crate::PushSeries;
@@ -382,21 +382,23 @@ pub(crate) fn summary(series: &PushSeries) -> Summary {
     let mut reader = ProtobufReader::new(&message);
     while !reader.is_empty() {
         match reader.tag().unwrap() {
-            (1, BYTES) => {
+            (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                 let kind = numbers(reader.bytes().unwrap(), &[1, 2]);
                 types.push((kind[0].first().copied().unwrap_or(0), kind[1].first().copied().unwrap_or(0)));
             }
-            (2, BYTES) => {
+            (2, WIRE_TYPE_LENGTH_DELIMITED) => {
                 let [stack, values] = numbers(reader.bytes().unwrap(), &[1, 2]).try_into().unwrap();
                 sums.resize(values.len(), 0);
                 sums.iter_mut().zip(values).for_each(|(sum, value)| *sum += value);
                 out.samples += 1;
                 out.stackless += usize::from(stack.is_empty());
             }
-            (6, BYTES) => out.texts.push(String::from_utf8(reader.bytes().unwrap().to_vec()).unwrap()),
-            (9, VARINT) => out.time_ns = reader.varint().unwrap() as i64,
-            (10, VARINT) => out.duration_ns = reader.varint().unwrap() as i64,
-            (12, VARINT) => out.period = reader.varint().unwrap() as i64,
+            (6, WIRE_TYPE_LENGTH_DELIMITED) => {
+                out.texts.push(String::from_utf8(reader.bytes().unwrap().to_vec()).unwrap())
+            }
+            (9, WIRE_TYPE_VARINT) => out.time_ns = reader.varint().unwrap() as i64,
+            (10, WIRE_TYPE_VARINT) => out.duration_ns = reader.varint().unwrap() as i64,
+            (12, WIRE_TYPE_VARINT) => out.period = reader.varint().unwrap() as i64,
             (field, wire) => reader.skip(field, wire).unwrap(),
         }
     }
@@ -418,8 +420,8 @@ fn numbers(message: &[u8], fields: &[u32]) -> Vec<Vec<i64>> {
         let (field, wire) = reader.tag().unwrap();
         let at = fields.iter().position(|own| *own == field);
         match (at, wire) {
-            (Some(at), VARINT) => out[at].push(reader.varint().unwrap() as i64),
-            (Some(at), BYTES) => {
+            (Some(at), WIRE_TYPE_VARINT) => out[at].push(reader.varint().unwrap() as i64),
+            (Some(at), WIRE_TYPE_LENGTH_DELIMITED) => {
                 let mut packed = ProtobufReader::new(reader.bytes().unwrap());
                 while !packed.is_empty() {
                     out[at].push(packed.varint().unwrap() as i64);

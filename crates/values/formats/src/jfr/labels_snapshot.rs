@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_pprof::reader::{BYTES, ProtobufErrorMessage, ProtobufReader, VARINT};
+use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 
 use crate::FormatError;
 
@@ -64,11 +64,11 @@ impl LabelsSnapshot {
         let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             match reader.tag()? {
-                (1, BYTES) => {
+                (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                     let (key, context) = entry(reader.bytes()?)?;
                     snapshot.contexts.insert(key, pairs(context)?);
                 }
-                (2, BYTES) => {
+                (2, WIRE_TYPE_LENGTH_DELIMITED) => {
                     let (key, text) = entry(reader.bytes()?)?;
                     let mut text = String::from_utf8_lossy(&text[..text.len().min(TEXT_BYTES_MAX)]).into_owned();
                     text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
@@ -88,8 +88,8 @@ fn entry(message: &[u8]) -> Result<(i64, &[u8]), ProtobufErrorMessage> {
     let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
         match reader.tag()? {
-            (1, VARINT) => key = reader.varint()? as i64,
-            (2, BYTES) => value = reader.bytes()?,
+            (1, WIRE_TYPE_VARINT) => key = reader.varint()? as i64,
+            (2, WIRE_TYPE_LENGTH_DELIMITED) => value = reader.bytes()?,
             (field, wire) => reader.skip(field, wire)?,
         }
     }
@@ -102,13 +102,13 @@ fn pairs(message: &[u8]) -> Result<Vec<(i64, i64)>, ProtobufErrorMessage> {
     let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
         match reader.tag()? {
-            (1, BYTES) => {
+            (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                 let mut pair = (0, 0);
                 let mut entry = ProtobufReader::new(reader.bytes()?);
                 while !entry.is_empty() {
                     match entry.tag()? {
-                        (1, VARINT) => pair.0 = entry.varint()? as i64,
-                        (2, VARINT) => pair.1 = entry.varint()? as i64,
+                        (1, WIRE_TYPE_VARINT) => pair.0 = entry.varint()? as i64,
+                        (2, WIRE_TYPE_VARINT) => pair.1 = entry.varint()? as i64,
                         (field, wire) => entry.skip(field, wire)?,
                     }
                 }

@@ -58,7 +58,9 @@ fn a_recording_becomes_a_series_per_kind() {
 fn equal_samples_of_two_recordings_are_no_retry() {
     let id = |chunk: Chunk| {
         let body = chunk.samples(1, "STATE_RUNNABLE").bytes().into();
-        crate::body::decode(&body, "", None, &source("a"), limits()).unwrap().series[0].profiles[0].id.clone()
+        crate::body::decode_profile_body(&body, "", None, &source("a"), limits()).unwrap().series[0].profiles[0]
+            .id
+            .clone()
     };
     assert_eq!(id(Chunk::default()), id(Chunk::default()));
     assert_ne!(id(Chunk::default()), id(Chunk::default().setting("jdk.CPULoad", "period", "1 s")));
@@ -325,7 +327,7 @@ fn a_recording_is_filed_when_it_was_made() {
     let time = |source: &IngestQueryParams| {
         let body = Chunk::default().samples(1, "STATE_RUNNABLE").bytes().into();
         let Summary { time_ns, duration_ns, .. } =
-            summary(&crate::decode(&body, "", None, source, limits()).unwrap().series[0]);
+            summary(&crate::decode_profile_body(&body, "", None, source, limits()).unwrap().series[0]);
         (time_ns, duration_ns)
     };
     assert_eq!(time(&now(START_NS + HOUR / 2)), (START_NS, DURATION_NS));
@@ -467,7 +469,9 @@ fn real_recordings_say_what_the_tools_of_their_profilers_say() {
         ("jfr-parser-async-profiler", &[(CPU, 110 * 10 * MS), (WALL, (2 + 199_549) * 200 * MS)]),
     ];
     for (name, expected) in files {
-        let Some(packed) = flamelake_testkit::shared_file("jfr", &format!("field/files/jfr/{name}.jfr.gz")) else {
+        let Some(packed) =
+            flamelake_testkit::read_shared_test_data_or_skip("jfr", &format!("field/files/jfr/{name}.jfr.gz"))
+        else {
             return;
         };
         let recording = flamelake_testkit::profile::gunzip(&packed);

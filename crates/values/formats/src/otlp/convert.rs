@@ -12,7 +12,7 @@ use super::attributes::{self, Attributes, Label};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
 use super::wire::{CUMULATIVE, Dictionary, Export, Line, Location, Profile, Sample};
-use crate::{DecodedBody, ProfileContent, PushSeries, UnvalidatedProfile};
+use crate::{DecodedRequestBody, ProfileContent, PushSeries, UnvalidatedProfile};
 
 const SERVICE: &str = "service.name";
 /// The key of the attribute that holds the allocation size. Go's heap profiles attach it to each sample, and collectors pass it on. As in
@@ -36,13 +36,13 @@ const ATTRIBUTES_MAX: usize = 1024;
 const BYTES_MAX: usize = 256 << 20;
 
 /// Converts the profiles of all resources and scopes, in request order.
-pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String> {
+pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody, String> {
     let Some(tables) = &export.dictionary else {
         return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
             .to_owned());
     };
     let known = Attributes::new(tables)?;
-    let mut decoded = DecodedBody::default();
+    let mut decoded = DecodedRequestBody::default();
     let mut bytes = 0_usize;
     let mut take = |more: usize| {
         bytes = bytes.saturating_add(more);
@@ -115,8 +115,8 @@ fn service_name(resource: &[Label<'_>]) -> String {
 fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) -> Vec<(String, String)> {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let mut labels = vec![
-        pair(label_name::DELTA, &is_cumulative.to_string()),
-        pair(label_name::OTEL, "true"),
+        pair(label_name::DELTA_COMPUTATION_ENABLED, &is_cumulative.to_string()),
+        pair(label_name::RECEIVED_VIA_OTLP, "true"),
         pair(label_name::NAME, name),
     ];
     for (key, value) in more {

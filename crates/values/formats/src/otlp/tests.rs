@@ -28,8 +28,8 @@ impl MemoryBudget for Unlimited {
     }
 }
 
-fn batch(raw: &UndecodedExportRequest, is_newest: bool, now_ns: i64) -> Result<DecodedBody, StatusError> {
-    decode(raw, is_newest, now_ns, &Unlimited)
+fn batch(raw: &UndecodedExportRequest, is_newest: bool, now_ns: i64) -> Result<DecodedRequestBody, StatusError> {
+    decode_export_request(raw, is_newest, now_ns, &Unlimited)
 }
 
 fn strings() -> Vec<String> {
@@ -109,7 +109,7 @@ fn newest_raw(samples: Vec<Sample>) -> UndecodedExportRequest {
 }
 
 /// Formats each series as `labels | type | stack value labels, …`.
-fn text(batch: &DecodedBody) -> Vec<String> {
+fn text(batch: &DecodedRequestBody) -> Vec<String> {
     let series = |series: &crate::PushSeries| {
         let profile = pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
         ProfileDecoder::default().decode(&series.profiles[0].content.clone().into_pprof(), 0).unwrap();
@@ -446,9 +446,10 @@ fn fuzz_otlp() {
 /// Decodes a request that was recorded from a real collector. The file is not in the repository.
 #[test]
 fn a_recorded_request_is_taken() {
-    let Some(bytes) =
-        flamelake_testkit::shared_file("a_recorded_request_is_taken", "corpus/otlp/otel-ebpf-profile.pb.bin")
-    else {
+    let Some(bytes) = flamelake_testkit::read_shared_test_data_or_skip(
+        "a_recorded_request_is_taken",
+        "corpus/otlp/otel-ebpf-profile.pb.bin",
+    ) else {
         return;
     };
     let batch = batch(&UndecodedExportRequest::decode(bytes.as_slice()).unwrap(), false, NOW).unwrap();

@@ -279,17 +279,17 @@ pub(crate) struct RawScopeProfiles {
 /// The response to an export. It reports only partial failures, because a request that fails as a whole gets an error instead.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ExportResponse {
+pub struct OtlpExportResponse {
     /// The rejected part of the request. Absent if every profile was accepted.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub partial_success: Option<PartialSuccess>,
+    pub partial_success: Option<OtlpPartialSuccess>,
 }
 
 /// Reports that the server stored some profiles of an OTLP request and rejected the others as invalid. Retrying the request would not help.
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PartialSuccess {
+pub struct OtlpPartialSuccess {
     /// Number of profiles that were refused.
     #[prost(int64, tag = "1")]
     #[serde(serialize_with = "json::text")]

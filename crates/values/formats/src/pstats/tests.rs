@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use crate::Format;
+use crate::ProfileFileFormat;
 use crate::shown::{decode_any_format, own_costs, render_file};
 
 fn tuple(items: &[Vec<u8>]) -> Vec<u8> {
@@ -82,5 +82,9 @@ proptest! {
 
 #[test]
 fn fuzz_pstats() {
-    crate::recorded::fuzz(Format::Pstats, "cprofile", &[&dictionary([entry("c", 2, [4, 4], vec![caller("a", 3)])])]);
+    crate::recorded::fuzz(
+        ProfileFileFormat::Pstats,
+        "cprofile",
+        &[&dictionary([entry("c", 2, [4, 4], vec![caller("a", 3)])])],
+    );
 }

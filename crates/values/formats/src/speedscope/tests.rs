@@ -176,7 +176,7 @@ fn the_file_says_when_and_how_often() {
     let head = |start: f64, source: &IngestQueryParams| {
         let profile = profile
             .replace(r#""startValue":0,"endValue":1"#, &format!(r#""startValue":{start},"endValue":{}"#, start + 5.0));
-        let series = crate::decode(&file(&profile).into(), "", None, source, limits()).unwrap().series;
+        let series = crate::decode_profile_body(&file(&profile).into(), "", None, source, limits()).unwrap().series;
         let frame = &crate::tests::frames(&series[0])[0];
         (frame.time_ns, frame.duration_ns, frame.period)
     };

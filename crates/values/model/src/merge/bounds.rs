@@ -56,18 +56,18 @@ impl ResultSizeLimits {
     }
 
     /// Checks a partial result. Fails with `resource_exhausted` if it is already certain that the final result will exceed a size limit.
-    pub fn check_partial(&self, result: &PartialResult) -> Result<(), StatusError> {
+    pub fn check_partial_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
-            PartialResult::Strings(all) => self.check_labels(all.len()),
-            PartialResult::LabelSets(all) => self.check_labels(all.len()),
+            PartialResult::Strings(all) => self.check_label_count(all.len()),
+            PartialResult::LabelSets(all) => self.check_label_count(all.len()),
             PartialResult::TimeSeries(all) => {
-                self.check_points(count_points(all))?;
-                self.check_exemplars(count_exemplars(all))
+                self.check_time_series_point_count(count_points(all))?;
+                self.check_exemplar_candidate_count(count_exemplars(all))
             }
-            PartialResult::FunctionSeries(all) => self.check_function_points(all.count_points()),
-            PartialResult::FunctionSums(all) => self.check_function_points(all.len()),
-            PartialResult::Coverage(all) => self.check_points(all.count_points()),
-            PartialResult::Heatmap(all) => self.check_dots(count_dots(all)),
+            PartialResult::FunctionSeries(all) => self.check_function_point_count(all.count_points()),
+            PartialResult::FunctionSums(all) => self.check_function_point_count(all.len()),
+            PartialResult::Coverage(all) => self.check_time_series_point_count(all.count_points()),
+            PartialResult::Heatmap(all) => self.check_heatmap_dot_count(count_dots(all)),
             // A function search keeps only the alphabetically first names. Merging may replace these names with earlier ones that occur in
             // fewer services, so the count can still fall.
             PartialResult::Functions(_) => Ok(()),
@@ -82,15 +82,15 @@ impl ResultSizeLimits {
     }
 
     /// Checks a final result. Fails with `resource_exhausted` if it exceeds a size limit.
-    pub fn check_final(&self, result: &PartialResult) -> Result<(), StatusError> {
+    pub fn check_final_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Functions(all) => self.check_function_places(all.count_occurrences()),
-            other => self.check_partial(other),
+            other => self.check_partial_result_size(other),
         }
     }
 
     /// Fails with `resource_exhausted` if `count` exceeds [`labels`](Self::labels), the limit on label names, values or sets.
-    pub fn check_labels(&self, count: usize) -> Result<(), StatusError> {
+    pub fn check_label_count(&self, count: usize) -> Result<(), StatusError> {
         let max = self.labels;
         check(count, max, || {
             format!("{max} label names, values or sets: add matchers, shorten the range or request fewer label names")
@@ -98,13 +98,13 @@ impl ResultSizeLimits {
     }
 
     /// Fails with `resource_exhausted` if `count` exceeds [`points`](Self::points), the limit on points in time series.
-    pub fn check_points(&self, count: usize) -> Result<(), StatusError> {
+    pub fn check_time_series_point_count(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.points, || self.too_many_points())
     }
 
     /// Fails with `resource_exhausted` if `count` exceeds [`exemplars`](Self::exemplars), the limit on profiles from which exemplars are
     /// chosen.
-    pub fn check_exemplars(&self, count: usize) -> Result<(), StatusError> {
+    pub fn check_exemplar_candidate_count(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.exemplars, || self.too_many_points())
     }
 
@@ -119,7 +119,7 @@ impl ResultSizeLimits {
     }
 
     /// Fails with `resource_exhausted` if `count` exceeds [`dots`](Self::dots), the limit on profiles or spans in a heatmap.
-    pub fn check_dots(&self, count: usize) -> Result<(), StatusError> {
+    pub fn check_heatmap_dot_count(&self, count: usize) -> Result<(), StatusError> {
         check(count, self.dots, || {
             format!("{} heatmap dots (profiles or spans): add matchers or shorten the range", self.dots)
         })
@@ -127,7 +127,7 @@ impl ResultSizeLimits {
 
     /// Fails with `resource_exhausted` if `count` exceeds [`function_points`](Self::function_points), the limit on points in the time
     /// series of functions.
-    pub fn check_function_points(&self, count: usize) -> Result<(), StatusError> {
+    pub fn check_function_point_count(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_points;
         check(count, max, || {
             format!(

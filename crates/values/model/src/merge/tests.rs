@@ -8,17 +8,20 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushCoverageQuery, PushSummary};
+use crate::coverage::{
+    ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
+    SampleSumsForGroupByValues,
+};
 use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
-use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, TotalPoint};
-use crate::function_sums::FunctionSums;
-use crate::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDots, HeatmapQuery};
+use crate::function_series::{AllFunctionsTotalPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery};
+use crate::function_sums::SelfAndTotalByFunction;
+use crate::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
 use crate::query::{
-    ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries,
-    PartialPoint, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
+    AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeriesResult, PartialPoint,
+    PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesOfFunction, TimeSeriesQuery,
 };
 use crate::selector::Selector;
-use crate::top_k::TopKRequest;
+use crate::top_k::HeaviestNodesRequest;
 use crate::tree::Tree;
 use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
 
@@ -46,9 +49,9 @@ impl PprofAccumulator for Stacks {
     }
 }
 
-fn selection() -> Selection {
+fn selection() -> ProfileSelectionCriteria {
     let range = TimeRange::new(TimestampMs(1), TimestampMs(1000)).unwrap();
-    Selection { profile_type: None, selector: Selector::all(), range }
+    ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range }
 }
 
 /// One query of each kind.
@@ -88,7 +91,7 @@ fn queries() -> Vec<PartialQuery> {
             labels: true,
         }),
         PartialQuery::TimeSpan(selection()),
-        PartialQuery::Coverage(PushCoverageQuery {
+        PartialQuery::Coverage(PushTimesAndSumsQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: Vec::new(),
@@ -105,7 +108,7 @@ fn queries() -> Vec<PartialQuery> {
 }
 
 /// The result for one random row. The value ranges are small, so that rows often share a group, point or dot.
-fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
+fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
     let mut one_of = |count: u8| rng.random_range(0..count);
     let name = one_of(12);
     let pod = one_of(3);
@@ -128,9 +131,9 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
             tree.add(["main", &format!("f{name}"), "leaf"].into_iter().take(usize::from(pod) + 1), value);
             PartialResult::Tree(tree)
         }
-        PartialQuery::FunctionSums { .. } => {
-            PartialResult::FunctionSums(FunctionSums::from_sorted([(&*format!("f{name}"), [0, value])].into_iter()))
-        }
+        PartialQuery::FunctionSums { .. } => PartialResult::FunctionSums(SelfAndTotalByFunction::from_sorted(
+            [(&*format!("f{name}"), [0, value])].into_iter(),
+        )),
         PartialQuery::Pprof { .. } => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
         PartialQuery::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
@@ -140,9 +143,12 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         }
         PartialQuery::FunctionSeries(_) => {
             let points = vec![FunctionPoint { timestamp, self_value: 0, total: value }];
-            let totals = FunctionTotals { group: group.clone(), points: vec![TotalPoint { timestamp, value }] };
-            let function = PartialFunctionSeries { group, function: format!("f{name}"), points };
-            PartialResult::FunctionSeries(FunctionSeries { functions: vec![function], totals: vec![totals] })
+            let totals = AllFunctionsTotalSeries {
+                group: group.clone(),
+                points: vec![AllFunctionsTotalPoint { timestamp, value }],
+            };
+            let function = TimeSeriesOfFunction { group, function: format!("f{name}"), points };
+            PartialResult::FunctionSeries(FunctionSeriesResult { functions: vec![function], totals: vec![totals] })
         }
         PartialQuery::Functions(asked) => {
             let first = TimestampNs(value);
@@ -158,13 +164,16 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         }
         PartialQuery::Heatmap(_) => {
             let key = HeatmapDotKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
-            PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![HeatmapDot { key, value, labels }] }])
+            PartialResult::Heatmap(vec![HeatmapDotsForGroupByValues {
+                group,
+                dots: vec![HeatmapDot { key, value, labels }],
+            }])
         }
         PartialQuery::Coverage(asked) => {
-            let summaries = vec![PushSummary::from_push(timestamp.0, value)];
-            let groups = vec![GroupSumsByPushSummary { group, sums: vec![(0, value)] }];
-            let processes = vec![ProcessPushCoverage { labels, summaries, groups }];
-            PartialResult::Coverage(PushCoverage { processes, ..PushCoverage::new(asked.cell_ms) })
+            let summaries = vec![ConsecutivePushesSummary::from_push(timestamp.0, value)];
+            let groups = vec![SampleSumsForGroupByValues { group, sums: vec![(0, value)] }];
+            let processes = vec![ProcessPushTimesAndSums { labels, summaries, groups }];
+            PartialResult::Coverage(PushTimesAndSums { processes, ..PushTimesAndSums::new(asked.cell_ms) })
         }
         PartialQuery::TimeSpan(_) => {
             let at = timestamp.to_ns();
@@ -172,14 +181,17 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         }
     };
     let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };
-    PartialAnswer { result, stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at) } }
+    PartialResultWithStats {
+        result,
+        stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at) },
+    }
 }
 
 fn merged(
     query: &PartialQuery,
     bounds: ResultSizeLimits,
-    parts: impl IntoIterator<Item = PartialAnswer>,
-) -> Result<PartialAnswer, StatusError> {
+    parts: impl IntoIterator<Item = PartialResultWithStats>,
+) -> Result<PartialResultWithStats, StatusError> {
     let mut merger = QueryResultMerger::<Stacks>::with_size_limits(query, bounds);
     parts.into_iter().try_for_each(|part| merger.add(part))?;
     merger.finish()
@@ -189,9 +201,9 @@ fn merged(
 fn spread(
     query: &PartialQuery,
     bounds: ResultSizeLimits,
-    rows: &mut [PartialAnswer],
+    rows: &mut [PartialResultWithStats],
     rng: &mut StdRng,
-) -> Result<PartialAnswer, StatusError> {
+) -> Result<PartialResultWithStats, StatusError> {
     rows.shuffle(rng);
     let is_one_source = rows.len() < 2 || rng.random_ratio(1, 3);
     if is_one_source {
@@ -205,14 +217,17 @@ fn spread(
         rest = others;
     }
     // Include the result of a source without rows.
-    parts.push(PartialAnswer { result: PartialResult::empty(query), stats: QueryStats::default() });
+    parts.push(PartialResultWithStats { result: PartialResult::empty(query), stats: QueryStats::default() });
     merged(query, bounds, parts)
 }
 
 /// Renders the result or error as a client sees it, for comparison.
-fn outcome(bounds: ResultSizeLimits, answer: Result<PartialAnswer, StatusError>) -> Result<String, StatusError> {
-    let PartialAnswer { result, stats } = answer?;
-    bounds.check_final(&result)?;
+fn outcome(
+    bounds: ResultSizeLimits,
+    answer: Result<PartialResultWithStats, StatusError>,
+) -> Result<String, StatusError> {
+    let PartialResultWithStats { result, stats } = answer?;
+    bounds.check_final_result_size(&result)?;
     let result = match &result {
         PartialResult::Tree(tree) => format!("{:?}", tree.folded_stacks()),
         PartialResult::Functions(index) => format!("{:?} {}", index.functions(), index.more),
@@ -238,7 +253,8 @@ fn the_layout_changes_neither_answer_nor_refusal() {
                 function_points: bound(),
                 function_occurrences: bound() / 2,
             };
-            let mut rows: Vec<PartialAnswer> = (0..rng.random_range(0..30)).map(|_| row(&query, &mut rng)).collect();
+            let mut rows: Vec<PartialResultWithStats> =
+                (0..rng.random_range(0..30)).map(|_| row(&query, &mut rng)).collect();
             let expected = outcome(bounds, merged(&query, bounds, rows.iter().cloned()));
             for _ in 0..2 {
                 let spread = spread(&query, bounds, &mut rows, &mut rng);
@@ -253,7 +269,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
 }
 
 /// Builds a result with one series that has `count` points, at the times `from`, `from + 1` and so on.
-fn points(from: i64, count: i64) -> PartialAnswer {
+fn points(from: i64, count: i64) -> PartialResultWithStats {
     let point = |at| PartialPoint {
         timestamp: TimestampMs(at),
         sum: 1,
@@ -262,7 +278,7 @@ fn points(from: i64, count: i64) -> PartialAnswer {
         annotations: Vec::new(),
     };
     let series = PartialTimeSeries { group: vec![None], points: (from..from + count).map(point).collect() };
-    PartialAnswer { result: PartialResult::TimeSeries(vec![series]), stats: QueryStats::default() }
+    PartialResultWithStats { result: PartialResult::TimeSeries(vec![series]), stats: QueryStats::default() }
 }
 
 #[test]
@@ -307,14 +323,17 @@ fn with_little_memory_answers_hold_less() {
 #[test]
 fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
     let queries = queries();
-    let strings = PartialAnswer { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
+    let strings =
+        PartialResultWithStats { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
     let error = merged(&queries[2], ResultSizeLimits::for_memory_limit(u64::MAX), [strings]).unwrap_err();
     assert_eq!(
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
-    let profile =
-        |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
+    let profile = |bytes: &[u8]| PartialResultWithStats {
+        result: PartialResult::Pprof(bytes.to_vec()),
+        stats: QueryStats::default(),
+    };
     let error = merged(&queries[3], ResultSizeLimits::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")])
         .unwrap_err();
     assert_eq!(error, StatusError::internal("internal error: a partial result is not a pprof profile: no stacks"));
@@ -323,13 +342,13 @@ fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
 #[test]
 fn gaps_are_named_once() {
     let mut merger = QueryResultMerger::<Stacks>::new(&queries()[0], u64::MAX);
-    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.record_excluded_data(note.to_owned()));
+    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.record_unreadable_data(note.to_owned()));
     assert_eq!(merger.finish().unwrap().stats.excluded, ["block a", "block b"]);
 }
 
 #[test]
 fn only_few_small_parts_are_quick_to_merge() {
-    let names = |count: usize| PartialAnswer {
+    let names = |count: usize| PartialResultWithStats {
         result: PartialResult::Strings((0..count).map(|name| name.to_string()).collect()),
         stats: QueryStats::default(),
     };
@@ -345,17 +364,17 @@ fn only_few_small_parts_are_quick_to_merge() {
 fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let mut tree = Tree::new();
     tree.add(["a", "b"], 1);
-    let mut apart = TreeSet::default();
-    let mut merged = TreeSet::default();
+    let mut apart = CallTreeSet::default();
+    let mut merged = CallTreeSet::default();
     apart.add((&tree).into());
-    merged.add_merged(tree.clone());
-    let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
+    merged.add_already_merged_tree(tree.clone());
+    let answer = |result| PartialResultWithStats { result, stats: QueryStats::default() };
     let [apart, merged] =
         [apart, merged].map(|tree_set| move || answer(PartialResult::TreeSet(Box::new(tree_set.clone()))));
     let query = PartialQuery::TreeSet {
         selection: selection(),
         filter: SampleFilter::default(),
-        demand: TopKRequest::default(),
+        demand: HeaviestNodesRequest::default(),
     };
     let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_cheap_to_add(&[apart(), apart()]));

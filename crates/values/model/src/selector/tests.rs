@@ -86,9 +86,9 @@ fn mistakes() {
 #[test]
 fn partitions_are_admitted_by_one_label() {
     let selector = Selector::parse("{service_name=~\"a|b\",pod=\"p\"}").unwrap();
-    assert!(selector.may_match_label("service_name", "a"));
-    assert!(!selector.may_match_label("service_name", "c"));
-    assert!(selector.may_match_label("zone", "anything"));
+    assert!(selector.may_match_series_with_label("service_name", "a"));
+    assert!(!selector.may_match_series_with_label("service_name", "c"));
+    assert!(selector.may_match_series_with_label("zone", "anything"));
 }
 
 #[test]

@@ -120,7 +120,7 @@ impl CallTrie {
     /// are then replaced with the ids in the new trie.
     ///
     /// The node ids of the source tree must be below `source_node_count`. The root must be 0, and parents must come before their children.
-    pub fn from_paths<'a, T>(
+    pub fn from_paths_to_nodes<'a, T>(
         nodes_to_keep: &mut [(u32, T)],
         source_node_count: usize,
         parent_and_name_id_of: impl Fn(u32) -> (u32, u32),

@@ -70,7 +70,7 @@ impl<'a> FunctionSumCalculator<'a> {
     }
 
     /// Lists the name ids of the functions that occurred in the last [computation](Self::compute_sums), in no particular order.
-    pub fn found_name_ids(&self) -> &[u32] {
+    pub fn name_ids_in_last_computation(&self) -> &[u32] {
         &self.found
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{LocalTopK, SourceTree, TopKRequest, TreeSet, single_tree};
+use super::{CallTreeOfDataSource, CallTreeSet, HeaviestNodesOfOneServer, HeaviestNodesRequest, single_tree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -25,20 +25,20 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 /// The heaviest nodes of the sum of all servers' trees, with their exact values. `SIDES` is 1 for a flame graph, and 2 for a diff, where
 /// each node has values for both compared profiles.
 #[derive(Clone, Debug)]
-pub struct GlobalTopK<const SIDES: usize>(ShownNodes<SIDES>);
+pub struct HeaviestNodesOfAllServers<const SIDES: usize>(ShownNodes<SIDES>);
 
 /// The outcome of one round of requests in the search for the heaviest nodes across all servers.
 #[derive(Clone, Debug)]
-pub enum TopKOutcome<const SIDES: usize> {
+pub enum TopKSearchOutcome<const SIDES: usize> {
     /// The heaviest nodes are known exactly.
-    Exact(GlobalTopK<SIDES>),
+    Exact(HeaviestNodesOfAllServers<SIDES>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
-    NeedsAnotherRound(TopKRequest),
+    NeedsAnotherRound(HeaviestNodesRequest),
     /// The heaviest nodes cannot be determined from truncated trees. The querier must repeat the query and request the complete trees.
     NeedsWholeTrees,
 }
 
-impl GlobalTopK<1> {
+impl HeaviestNodesOfAllServers<1> {
     /// Returns the same view that [`Tree::view`](crate::tree::Tree::view) would return for the fully merged tree.
     pub fn view(&self) -> TreeView<'_> {
         TreeView::from_drawable(&&self.0, self.0.nodes().len())
@@ -60,12 +60,13 @@ impl GlobalTopK<1> {
     }
 
     /// Lists the shown paths, without values, for sending to other processes. Returns `None` if the list is too large to send.
-    pub fn to_shown_path_list(&self) -> Option<LocalTopK> {
-        Some(LocalTopK::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+    pub fn to_shown_path_list(&self) -> Option<HeaviestNodesOfOneServer> {
+        Some(HeaviestNodesOfOneServer::from_tree_paths(&self.0.paths()))
+            .filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
-impl GlobalTopK<2> {
+impl HeaviestNodesOfAllServers<2> {
     /// Returns the same diff that [`FlameGraphDiff::new`] would return for the two fully merged trees.
     pub fn diff(&self) -> Result<FlameGraphDiff, StatusError> {
         let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
@@ -74,7 +75,7 @@ impl GlobalTopK<2> {
     }
 }
 
-impl<const SIDES: usize> GlobalTopK<SIDES> {
+impl<const SIDES: usize> HeaviestNodesOfAllServers<SIDES> {
     /// Number of nodes, excluding the root.
     pub fn node_count(&self) -> usize {
         self.0.nodes().len() - 1
@@ -83,11 +84,11 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
     /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not be 0.
     /// `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
     pub fn find(
-        tree_set_per_profile: [TreeSet; SIDES],
+        tree_set_per_profile: [CallTreeSet; SIDES],
         max_nodes: usize,
-        requested_nodes: &TopKRequest,
-    ) -> TopKOutcome<SIDES> {
-        let trees = tree_set_per_profile.map(TreeSet::into_trees);
+        requested_nodes: &HeaviestNodesRequest,
+    ) -> TopKSearchOutcome<SIDES> {
+        let trees = tree_set_per_profile.map(CallTreeSet::into_trees);
         if let [side] = &trees[..]
             && let [tree] = &side[..]
             && tree.bound() == 0
@@ -96,16 +97,16 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
         }
         let listed = requested_nodes.listed_tree();
         let search = LazyMerge::new(&trees, listed.as_ref(), max_nodes).and_then(|merge| Search::run(merge, max_nodes));
-        let Some(search) = search else { return TopKOutcome::NeedsWholeTrees };
+        let Some(search) = search else { return TopKSearchOutcome::NeedsWholeTrees };
         if search.is_exact() {
             return Self::verdict(search.copy_shown());
         }
-        let local_lists = |side: &Vec<SourceTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
+        let local_lists = |side: &Vec<CallTreeOfDataSource>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
         search.next_demand(requested_nodes, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 
-    fn verdict(shown: Option<ShownNodes<SIDES>>) -> TopKOutcome<SIDES> {
-        shown.map(Self).map_or(TopKOutcome::NeedsWholeTrees, TopKOutcome::Exact)
+    fn verdict(shown: Option<ShownNodes<SIDES>>) -> TopKSearchOutcome<SIDES> {
+        shown.map(Self).map_or(TopKSearchOutcome::NeedsWholeTrees, TopKSearchOutcome::Exact)
     }
 }
 
@@ -218,13 +219,17 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers `floor`, the total
     /// above which a server must send every node. For example, with 5 servers and a smallest shown total of 100, `floor` becomes at most
     /// 10. A node that all servers omit then has a total of at most 50.
-    fn next_demand(&self, before: &TopKRequest, local_lists: i64) -> TopKOutcome<SIDES> {
+    fn next_demand(&self, before: &HeaviestNodesRequest, local_lists: i64) -> TopKSearchOutcome<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
-        let listed = LocalTopK::from_merge(&self.merge, &self.taken, 0).into_list();
+        let listed = HeaviestNodesOfOneServer::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
-            return TopKOutcome::NeedsWholeTrees;
+            return TopKSearchOutcome::NeedsWholeTrees;
         }
-        TopKOutcome::NeedsAnotherRound(TopKRequest { floor, listed: Some(Arc::new(listed)), ..before.clone() })
+        TopKSearchOutcome::NeedsAnotherRound(HeaviestNodesRequest {
+            floor,
+            listed: Some(Arc::new(listed)),
+            ..before.clone()
+        })
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::SourceTree;
+use super::CallTreeOfDataSource;
 use super::name_list::{MISSING, NameList};
 use super::queue::Queue;
 use super::source_tree::Branch;
@@ -82,7 +82,7 @@ impl<const SIDES: usize> Node<SIDES> {
 }
 
 struct Source<'a> {
-    tree: &'a SourceTree,
+    tree: &'a CallTreeOfDataSource,
     /// Which profile the tree belongs to: 1 for the second profile of a diff, and otherwise 0. `None` for the tree that only lists the
     /// paths which the querier requested, and whose values are ignored.
     side: Option<usize>,
@@ -150,8 +150,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     /// Starts a merge that is expected to select about `wanted` nodes. Returns `None` if a child's total can exceed its parent's, as with
     /// negative values. The heaviest nodes cannot then be found from the root down.
     pub(super) fn new(
-        sides: &'a [Vec<SourceTree>; SIDES],
-        listed: Option<&'a SourceTree>,
+        sides: &'a [Vec<CallTreeOfDataSource>; SIDES],
+        listed: Option<&'a CallTreeOfDataSource>,
         wanted: usize,
     ) -> Option<Self> {
         let mut totals = [0_i64; SIDES];

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CallTrie, CompleteTreeConditions, QuerierCachedTries, SourceTree, TreeSet};
+use super::{CallTreeOfDataSource, CallTreeSet, CallTrie, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -21,26 +21,26 @@ const MERGED_NODE_BYTES: usize = 24;
 /// A querier's request that says which nodes a server must include when it sends only the heaviest nodes of its tree. The server may send
 /// additional nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopKRequest {
+pub struct HeaviestNodesRequest {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
     /// The server must send every node whose total is above this value.
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<LocalTopK>>,
+    pub listed: Option<Arc<HeaviestNodesOfOneServer>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<CompleteTreeConditions>,
+    pub whole: Option<ConditionsForSendingCompleteTrees>,
 }
 
-impl Default for TopKRequest {
+impl Default for HeaviestNodesRequest {
     /// Creates a request for all nodes.
     fn default() -> Self {
         Self { heaviest: usize::MAX, floor: 0, listed: None, whole: None }
     }
 }
 
-impl TopKRequest {
+impl HeaviestNodesRequest {
     /// Creates the first request that a flame graph query sends to the servers. It requests twice as many nodes as the flame graph shows.
     /// If the servers have similar trees, one round is then enough. Any omitted node is too light to be shown, even when summed over all
     /// servers.
@@ -55,11 +55,11 @@ impl TopKRequest {
 
     /// Estimates the bytes of memory that the querier needs to fully merge a tree by function name. The result is 0 unless all nodes are
     /// requested, because a search for the heaviest nodes does not fully merge trees.
-    pub(super) fn estimate_merge_bytes(&self, tree: &SourceTree) -> usize {
+    pub(super) fn estimate_merge_bytes(&self, tree: &CallTreeOfDataSource) -> usize {
         if self.requests_all_nodes() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
 
-    pub(super) fn listed_tree(&self) -> Option<SourceTree> {
+    pub(super) fn listed_tree(&self) -> Option<CallTreeOfDataSource> {
         self.listed.as_ref().map(|listed| listed.with_values(|_| [1, 0], 0))
     }
 }
@@ -67,13 +67,13 @@ impl TopKRequest {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalTopK {
+pub struct HeaviestNodesOfOneServer {
     names: Vec<String>,
     nodes: Vec<LocalTopKNode>,
     bound: i64,
 }
 
-/// A node of a [`LocalTopK`].
+/// A node of a [`HeaviestNodesOfOneServer`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalTopKNode {
     /// The index of the parent. The root has 0.
@@ -86,7 +86,7 @@ pub struct LocalTopKNode {
     pub rest: i64,
 }
 
-impl LocalTopK {
+impl HeaviestNodesOfOneServer {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_total_max` is the largest total that an omitted node may have.
     pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
@@ -113,7 +113,7 @@ impl LocalTopK {
     }
 
     /// Returns an upper bound for the total of any omitted node, or 0 if no node is omitted.
-    pub fn omitted_total_max(&self) -> i64 {
+    pub fn max_total_of_omitted_node(&self) -> i64 {
         self.bound
     }
 
@@ -150,7 +150,7 @@ impl LocalTopK {
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
-    fn whole(tree: &SourceTree) -> Self {
+    fn whole(tree: &CallTreeOfDataSource) -> Self {
         let root = LocalTopKNode { rest: tree.value(tree.root()), ..LocalTopKNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
@@ -189,16 +189,17 @@ impl LocalTopK {
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> SourceTree {
+    fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> CallTreeOfDataSource {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
-        let trie = CallTrie::from_paths(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
-        SourceTree::with_bound(trie, values, bound)
+        let trie =
+            CallTrie::from_paths_to_nodes(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
+        CallTreeOfDataSource::with_bound(trie, values, bound)
     }
 }
 
-impl From<&LocalTopK> for SourceTree {
-    fn from(top: &LocalTopK) -> Self {
+impl From<&HeaviestNodesOfOneServer> for CallTreeOfDataSource {
+    fn from(top: &HeaviestNodesOfOneServer) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
@@ -207,16 +208,16 @@ impl From<&LocalTopK> for SourceTree {
 #[derive(Clone, Debug)]
 pub enum PrunedTreeSet {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(LocalTopK),
+    Top(HeaviestNodesOfOneServer),
     /// The complete, unmerged trees, which the querier's request allows. The second field identifies the call tries that the querier
     /// already has, and that need not be sent. A call trie holds a tree's paths without values.
-    Trees(Vec<SourceTree>, Arc<QuerierCachedTries>),
+    Trees(Vec<CallTreeOfDataSource>, Arc<CallTriesCachedByQuerier>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
     Whole(Tree),
 }
 
-impl TreeSet {
+impl CallTreeSet {
     /// Reduces the trees to the nodes that the querier requested, for sending. All trees in the set must be complete, as they are on
     /// ingesters and store-gateways.
     pub fn prune_to_requested_nodes(self) -> PrunedTreeSet {
@@ -239,30 +240,34 @@ impl TreeSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest) -> Option<LocalTopK> {
+fn take(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<HeaviestNodesOfOneServer> {
     // If the trees have at most `small` nodes, send all of them. `small` is capped, because visiting all nodes of larger trees would exceed
     // the limit on the nodes that a merge may create.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
-    if SourceTree::have_at_most(&trees[0], small) {
+    if CallTreeOfDataSource::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
     }
     let top = descend(trees, demand, false)?;
     let nearly_whole = top.nodes.len() * WHOLE_FACTOR_OF_TAKEN;
-    if top.bound > 0 && nearly_whole > small && SourceTree::have_at_most(&trees[0], nearly_whole) {
+    if top.bound > 0 && nearly_whole > small && CallTreeOfDataSource::have_at_most(&trees[0], nearly_whole) {
         return take_all(trees, demand).or(Some(top));
     }
     Some(top)
 }
 
-fn take_all(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest) -> Option<LocalTopK> {
+fn take_all(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<HeaviestNodesOfOneServer> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| LocalTopK::whole(tree)),
-        _ => descend(trees, &TopKRequest { listed: None, whole: None, ..*demand }, true),
+        [tree] => tree.is_ordered().then(|| HeaviestNodesOfOneServer::whole(tree)),
+        _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
     }
 }
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
-fn descend(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest, takes_all: bool) -> Option<LocalTopK> {
+fn descend(
+    trees: &[Vec<CallTreeOfDataSource>; 1],
+    demand: &HeaviestNodesRequest,
+    takes_all: bool,
+) -> Option<HeaviestNodesOfOneServer> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -282,5 +287,5 @@ fn descend(trees: &[Vec<SourceTree>; 1], demand: &TopKRequest, takes_all: bool) 
             return None;
         }
     }
-    Some(LocalTopK::from_merge(&merge, &taken, bound))
+    Some(HeaviestNodesOfOneServer::from_merge(&merge, &taken, bound))
 }

@@ -11,7 +11,7 @@ use super::call_trie::{Place, Step};
 use super::node_set::NodeSet;
 use super::{CallTrie, FunctionSumCalculator};
 use crate::function_series::FunctionSelector;
-use crate::function_sums::FunctionSums;
+use crate::function_sums::SelfAndTotalByFunction;
 use crate::tree::{ROOT_NODE, Tree};
 
 /// Decides when a tree counts as sparse. With 32, a tree is sparse if at most one in 32 nodes of its call trie has a self value. The tree
@@ -27,7 +27,7 @@ type SumsByName = Box<[[i64; 2]]>;
 /// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
 /// of its nodes. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct SourceTree {
+pub struct CallTreeOfDataSource {
     trie: Arc<CallTrie>,
     /// Whether the call trie may be shared with other trees, and so may contain paths that have no value in this tree.
     is_shared: bool,
@@ -65,7 +65,7 @@ impl Branch {
     }
 }
 
-impl SourceTree {
+impl CallTreeOfDataSource {
     /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
     /// up.
     pub fn from_values(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
@@ -130,7 +130,7 @@ impl SourceTree {
         parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
         text_of_name_id: impl Fn(u32) -> &'a str,
     ) -> Self {
-        let trie = CallTrie::from_paths(
+        let trie = CallTrie::from_paths_to_nodes(
             &mut nodes_with_self_values,
             source_node_count,
             parent_and_name_id_of,
@@ -238,18 +238,18 @@ impl SourceTree {
 
     /// Lists the self value and the total of each selected function. The first call computes these sums for all functions, and later calls
     /// reuse them.
-    pub fn function_sums(&self, functions: &FunctionSelector) -> FunctionSums {
+    pub fn function_sums(&self, functions: &FunctionSelector) -> SelfAndTotalByFunction {
         let names = self.trie.names();
         let sums_of = |name: u32| self.functions.get_or_init(|| self.fold_functions())[name as usize];
         if let FunctionSelector::Names(wanted) = functions
             && wanted.len() <= names.len() / SEARCHED_SHARE
         {
             let found = wanted.iter().filter_map(|text| Some((text.as_str(), sums_of(names.find(text.as_bytes())?))));
-            return FunctionSums::from_sorted(found);
+            return SelfAndTotalByFunction::from_sorted(found);
         }
         let all = names.in_order().map(|name| (name, sums_of(name)));
         let found = all.filter(|(_, sums)| *sums != [0; 2]).map(|(name, sums)| (self.trie.name_text(name), sums));
-        FunctionSums::from_sorted(found.filter(|(name, _)| functions.matches(name)))
+        SelfAndTotalByFunction::from_sorted(found.filter(|(name, _)| functions.matches(name)))
     }
 
     fn fold_functions(&self) -> SumsByName {
@@ -387,7 +387,7 @@ impl SourceTree {
     }
 }
 
-impl From<&Tree> for SourceTree {
+impl From<&Tree> for CallTreeOfDataSource {
     fn from(tree: &Tree) -> Self {
         let values = (1..).zip(tree.iter_with_name_ids()).map(|(node, (_, _, value))| (node, value));
         let values = values.filter(|(_, value)| *value != 0).collect();

@@ -38,23 +38,27 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
 
 /// Puts the tree on a call trie that has additional paths, and splits each value into two entries. With `is_sparse`, the trie has all paths
 /// of five names.
-fn on_shared_trie(source: &Tree, is_sparse: bool) -> SourceTree {
+fn on_shared_trie(source: &Tree, is_sparse: bool) -> CallTreeOfDataSource {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
     let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
-    let trie =
-        CallTrie::from_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name_text(name));
+    let trie = CallTrie::from_paths_to_nodes(
+        &mut nodes,
+        all.len() + 1,
+        |node| all.parent_and_name(node),
+        |name| all.name_text(name),
+    );
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
-    SourceTree::from_values(Arc::new(trie), halves.collect())
+    CallTreeOfDataSource::from_values(Arc::new(trie), halves.collect())
 }
 
 /// Puts the tree on a call trie whose name ids are in sort order, as in a block.
-fn on_sorted_names(source: &Tree) -> SourceTree {
+fn on_sorted_names(source: &Tree) -> CallTreeOfDataSource {
     let mut names = NAMES;
     names.sort_unstable();
-    let own = SourceTree::from(source);
+    let own = CallTreeOfDataSource::from(source);
     let name = |id: u32| names.binary_search(&own.trie().name_text(id)).unwrap() as u32;
     let mut parents = vec![0];
     let mut node_names = vec![0];
@@ -65,40 +69,40 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
         values.push((id, value));
     }
     let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
-    SourceTree::from_values(
+    CallTreeOfDataSource::from_values(
         Arc::new(CallTrie::from_preorder(parents, node_names, names.concat(), ends).unwrap()),
         values,
     )
 }
 
-fn top_k_of(source: SourceTree, max_nodes: usize) -> Option<GlobalTopK<1>> {
-    let mut tree_set = TreeSet::default();
+fn top_k_of(source: CallTreeOfDataSource, max_nodes: usize) -> Option<HeaviestNodesOfAllServers<1>> {
+    let mut tree_set = CallTreeSet::default();
     tree_set.add(source);
-    match GlobalTopK::find([tree_set], max_nodes, &TopKRequest::for_first_round(max_nodes)) {
-        TopKOutcome::Exact(top_k) => Some(top_k),
-        TopKOutcome::NeedsWholeTrees => None,
-        TopKOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
+    match HeaviestNodesOfAllServers::find([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes)) {
+        TopKSearchOutcome::Exact(top_k) => Some(top_k),
+        TopKSearchOutcome::NeedsWholeTrees => None,
+        TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
     }
 }
 
-fn receive(tree: &SourceTree) -> SourceTree {
+fn receive(tree: &CallTreeOfDataSource) -> CallTreeOfDataSource {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
     assert_eq!((trie.id(), trie.is_from_other_process()), (tree.trie().id(), true));
-    SourceTree::from_values(Arc::new(trie), tree.values().collect())
+    CallTreeOfDataSource::from_values(Arc::new(trie), tree.values().collect())
 }
 
 /// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
 /// were sent.
-fn ask(stacks: &[Stack], links: &[Link], demand: &TopKRequest) -> (TreeSet, usize) {
-    let mut all = TreeSet::default();
+fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (CallTreeSet, usize) {
+    let mut all = CallTreeSet::default();
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
-            Some(CompleteTreeConditions { bytes_max, ..Default::default() })
+            Some(ConditionsForSendingCompleteTrees { bytes_max, ..Default::default() })
         } else {
             None
         };
-        let mut tree_set = TreeSet::new(TopKRequest { whole, ..demand.clone() });
+        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand.clone() });
         let sources =
             [0, 1].map(|half| tree(stacks.iter().filter(|stack| stack.2 % (2 * links.len()) == 2 * process + half)));
         // One source is like a head, and the other like a block, whose call trie also has the paths of other queries.
@@ -107,7 +111,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &TopKRequest) -> (TreeSet, usiz
         match link {
             Link::InMemory => all.append(tree_set, usize::MAX),
             Link::Detached => {
-                tree_set.trees.iter_mut().for_each(SourceTree::detach);
+                tree_set.trees.iter_mut().for_each(CallTreeOfDataSource::detach);
                 all.append(tree_set, usize::MAX);
             }
             Link::Shrunk => {
@@ -117,17 +121,21 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &TopKRequest) -> (TreeSet, usiz
             Link::Remote | Link::Whole(_) => match tree_set.prune_to_requested_nodes() {
                 PrunedTreeSet::Top(top) => {
                     sent += top.nodes().len();
-                    let checked =
-                        LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.omitted_total_max()).unwrap();
+                    let checked = HeaviestNodesOfOneServer::new(
+                        top.names().to_vec(),
+                        top.nodes().to_vec(),
+                        top.max_total_of_omitted_node(),
+                    )
+                    .unwrap();
                     all.add((&checked).into());
                 }
                 PrunedTreeSet::Trees(trees, _) => {
-                    sent += trees.iter().map(SourceTree::len).sum::<usize>();
+                    sent += trees.iter().map(CallTreeOfDataSource::len).sum::<usize>();
                     trees.iter().for_each(|tree| all.add(receive(tree)));
                 }
-                PrunedTreeSet::Whole(whole) => all.add_merged(whole),
+                PrunedTreeSet::Whole(whole) => all.add_already_merged_tree(whole),
             },
-            Link::OldRelease => sources.into_iter().for_each(|source| all.add_merged(source)),
+            Link::OldRelease => sources.into_iter().for_each(|source| all.add_already_merged_tree(source)),
         }
     }
     (all, sent)
@@ -139,13 +147,17 @@ fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
     max_nodes: usize,
-) -> (Option<GlobalTopK<SIDES>>, usize) {
-    let mut demand = TopKRequest::for_first_round(max_nodes);
+) -> (Option<HeaviestNodesOfAllServers<SIDES>>, usize) {
+    let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
     for round in 0..8 {
-        match GlobalTopK::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
-            TopKOutcome::Exact(top_k) => return (Some(top_k), round),
-            TopKOutcome::NeedsAnotherRound(next) => demand = next,
-            TopKOutcome::NeedsWholeTrees => return (None, round),
+        match HeaviestNodesOfAllServers::find(
+            sides(round).map(|stacks| ask(&stacks, links, &demand).0),
+            max_nodes,
+            &demand,
+        ) {
+            TopKSearchOutcome::Exact(top_k) => return (Some(top_k), round),
+            TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
+            TopKSearchOutcome::NeedsWholeTrees => return (None, round),
         }
     }
     panic!("the rounds do not end");
@@ -187,7 +199,7 @@ proptest! {
     fn a_single_tree_gives_its_flame_graph(stacks in stacks_with_runs(), layout in 0..4_u8, max_nodes in 1..120_usize) {
         let whole = tree(&stacks);
         let source = match layout {
-            0 => SourceTree::from(&whole),
+            0 => CallTreeOfDataSource::from(&whole),
             1 => on_sorted_names(&whole),
             _ => on_shared_trie(&whole, layout == 2),
         };
@@ -218,7 +230,7 @@ proptest! {
             BTreeSet::from_iter(path).into_iter().for_each(|name| model.entry(NAMES[*name]).or_default()[1] += value);
         }
         let source = match layout {
-            0 => SourceTree::from(&tree(&stacks)),
+            0 => CallTreeOfDataSource::from(&tree(&stacks)),
             1 => on_sorted_names(&tree(&stacks)),
             _ => on_shared_trie(&tree(&stacks), false),
         };
@@ -236,9 +248,9 @@ proptest! {
         let mut common = CallPathUnion::default();
         // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
-            let mut trees = ask(stacks, links, &TopKRequest::default()).0;
+            let mut trees = ask(stacks, links, &HeaviestNodesRequest::default()).0;
             let mut found = Tree::new();
-            for (mut node, value) in common.add_tree_set(&trees) {
+            for (mut node, value) in common.add_trees_and_list_self_values(&trees) {
                 let mut path = Vec::new();
                 while node != 0 {
                     path.push(common.paths().name_of(node));
@@ -255,13 +267,13 @@ proptest! {
 
     #[test]
     fn a_damaged_call_trie_is_refused_or_can_be_walked(stacks in stacks(), at: prop::sample::Index, byte: u8, is_cut: bool) {
-        let mut bytes = SourceTree::from(&tree(&stacks)).trie().encode();
+        let mut bytes = CallTreeOfDataSource::from(&tree(&stacks)).trie().encode();
         let at = at.index(bytes.len());
         if is_cut { bytes.truncate(at) } else { bytes[at] = byte }
         if let Ok(trie) = CallTrie::decode(&bytes) {
             let count = trie.node_count() as u32;
             let mut merged = Tree::new();
-            SourceTree::from_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
+            CallTreeOfDataSource::from_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
             prop_assert_eq!(merged.total(), i64::from(count) - 1);
         }
     }
@@ -291,7 +303,7 @@ fn sums_that_overflow_need_whole_trees() {
 fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let source = |parents: &[u32], values: Vec<(u32, i64)>| {
         let trie = CallTrie::from_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
-        SourceTree::from_values(Arc::new(trie), values)
+        CallTreeOfDataSource::from_values(Arc::new(trie), values)
     };
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
     assert_eq!(top_k_of(run(200_000), 5).map(|top_k| top_k.node_count()), Some(200_000));
@@ -305,7 +317,7 @@ fn the_values_of_a_source_add_up_by_node_in_any_order() {
     let trie = CallTrie::from_preorder(vec![0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
     let mut merged = Tree::new();
-    SourceTree::from_values(Arc::new(trie), values).merge_into(&mut merged);
+    CallTreeOfDataSource::from_values(Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
     assert_eq!(merged.folded_stacks(), sums.into());
 }
@@ -315,7 +327,7 @@ fn what_is_sent_depends_on_the_answer_and_not_on_the_tree() {
     let sent = |count: usize| {
         let path = |number: usize| (0..7).map(|digit| number / 5_usize.pow(digit) % 5).collect();
         let stacks: Vec<Stack> = (0..count).map(|at| (path(at), (1_000_000_000 / (at + 1)) as i64, at / 7)).collect();
-        ask(&stacks, &[Link::Remote; 3], &TopKRequest::for_first_round(50)).1
+        ask(&stacks, &[Link::Remote; 3], &HeaviestNodesRequest::for_first_round(50)).1
     };
     let few = sent(2000);
     let many = sent(20_000);
@@ -344,9 +356,10 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 #[test]
 fn a_malformed_local_top_k_is_refused() {
     let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
-    let check =
-        |child: LocalTopKNode| LocalTopK::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok();
-    assert!(check(node(0, 0, 1, 1)) && LocalTopK::new(Vec::new(), Vec::new(), 0).is_err());
+    let check = |child: LocalTopKNode| {
+        HeaviestNodesOfOneServer::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok()
+    };
+    assert!(check(node(0, 0, 1, 1)) && HeaviestNodesOfOneServer::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -383,11 +396,11 @@ fn a_large_source_gives_the_flame_graph_of_its_tree() {
 #[test]
 fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
-    let fill = |tree: &SourceTree, bytes_max: usize| {
-        let mut tree_set = TreeSet::new(TopKRequest::for_first_round(10));
+    let fill = |tree: &CallTreeOfDataSource, bytes_max: usize| {
+        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(10));
         (0..3).for_each(|_| tree_set.add_within_memory_limit(tree.clone(), bytes_max));
         assert!(tree_set.bytes <= bytes_max && tree_set.total() == 15);
-        (Vec::from_iter(tree_set.trees.iter().map(SourceTree::len)), tree_set.merged.total())
+        (Vec::from_iter(tree_set.trees.iter().map(CallTreeOfDataSource::len)), tree_set.merged.total())
     };
     let detached_bytes = sparse.copy_paths().own_bytes();
     assert_eq!(fill(&sparse, 3 * sparse.own_bytes()), (vec![sparse.len(); 3], 0));
@@ -407,7 +420,7 @@ fn a_few_named_functions_are_found_among_many() {
     let mut wide = Tree::new();
     (0..100).for_each(|name| wide.add(["main", name.to_string().as_str()], name));
     let wanted = FunctionSelector::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
-    let sums = SourceTree::from(&wide).function_sums(&wanted);
+    let sums = CallTreeOfDataSource::from(&wide).function_sums(&wanted);
     assert_eq!(Vec::from_iter(sums.iter()), [("7", [7, 7]), ("main", [0, 4950])]);
 }
 
@@ -415,10 +428,10 @@ fn a_few_named_functions_are_found_among_many() {
 fn a_small_part_of_a_large_trie_is_sent_whole() {
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let bound = |max_nodes: usize| {
-        let mut tree_set = TreeSet::new(TopKRequest::for_first_round(max_nodes));
+        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(max_nodes));
         tree_set.add(on_shared_trie(&source, true));
         let PrunedTreeSet::Top(top) = tree_set.prune_to_requested_nodes() else { panic!("the values are positive") };
-        top.omitted_total_max()
+        top.max_total_of_omitted_node()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
 }
@@ -428,10 +441,10 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
     let sent = |light: usize| {
         let heavy = (0..5).map(|name| (vec![0, name], 9, 0));
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
-        let mut tree_set = TreeSet::new(TopKRequest::for_first_round(1));
+        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(1));
         tree_set.add((&source).into());
         let PrunedTreeSet::Top(top) = tree_set.prune_to_requested_nodes() else { panic!("the values are positive") };
-        (top.nodes().len(), top.omitted_total_max())
+        (top.nodes().len(), top.max_total_of_omitted_node())
     };
     assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));
 }
@@ -442,7 +455,7 @@ fn a_call_trie_with_many_names_survives_its_encoding() {
         let mut wide = Tree::new();
         (0..count).for_each(|name| wide.add([name.to_string().as_str()], name + 1));
         let mut received = Tree::new();
-        receive(&SourceTree::from(&wide)).merge_into(&mut received);
+        receive(&CallTreeOfDataSource::from(&wide)).merge_into(&mut received);
         assert!(received == wide, "{count} names");
     }
 }
@@ -452,29 +465,32 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes = |tree: &SourceTree, demand: TopKRequest, bytes_max: usize, known: QuerierCachedTries| {
-        let whole = Some(CompleteTreeConditions { bytes_max, known: Arc::new(known) });
-        let mut tree_set = TreeSet::new(TopKRequest { whole, ..demand });
+    let sizes = |tree: &CallTreeOfDataSource,
+                 demand: HeaviestNodesRequest,
+                 bytes_max: usize,
+                 known: CallTriesCachedByQuerier| {
+        let whole = Some(ConditionsForSendingCompleteTrees { bytes_max, known: Arc::new(known) });
+        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
         (0..3).for_each(|_| tree_set.add(tree.clone()));
         let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
-        Some(Vec::from_iter(trees.iter().map(SourceTree::len)))
+        Some(Vec::from_iter(trees.iter().map(CallTreeOfDataSource::len)))
     };
-    let unknown = QuerierCachedTries::default;
+    let unknown = CallTriesCachedByQuerier::default;
     for max_nodes in [1, 1000] {
         assert_eq!(
-            sizes(&dense, TopKRequest::for_first_round(max_nodes), 10_000, unknown()),
+            sizes(&dense, HeaviestNodesRequest::for_first_round(max_nodes), 10_000, unknown()),
             Some(vec![dense.len(); 3])
         );
-        assert_eq!(sizes(&dense, TopKRequest::for_first_round(max_nodes), 1000, unknown()), None);
+        assert_eq!(sizes(&dense, HeaviestNodesRequest::for_first_round(max_nodes), 1000, unknown()), None);
     }
-    assert_eq!(sizes(&dense, TopKRequest::default(), 1000, unknown()), Some(vec![16]));
+    assert_eq!(sizes(&dense, HeaviestNodesRequest::default(), 1000, unknown()), Some(vec![16]));
     assert_eq!(
-        sizes(&sparse, TopKRequest::for_first_round(9), 1 << 20, unknown()),
+        sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, unknown()),
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = QuerierCachedTries::from_ids([sparse.trie().id()]);
-    assert_eq!(sizes(&sparse, TopKRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
+    let known = CallTriesCachedByQuerier::from_ids([sparse.trie().id()]);
+    assert_eq!(sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 
 /// Members that run release 0.3.0 must be able to decode a call trie, and must compute the same id for it.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{CallTrie, SourceTree, TrieId};
+use super::{CallTreeOfDataSource, CallTrie, TrieId};
 use crate::tree::Tree;
 
 /// A server sends its complete trees only if they have at most this many node values. Otherwise it sends only its heaviest nodes, which can
@@ -27,19 +27,19 @@ const KEPT_BYTES_MIN: usize = 256 << 10;
 impl CallTrie {
     /// Returns the number of bytes that this call trie counts against the size limit of a querier's cache, or `None` if it is too small to
     /// be cached.
-    pub fn cache_charge_bytes(&self) -> Option<usize> {
+    pub fn bytes_counted_in_querier_cache(&self) -> Option<usize> {
         (self.node_count() >= KEPT_NODES_MIN).then(|| self.memory_bytes().max(KEPT_BYTES_MIN))
     }
 }
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CompleteTreeConditions {
+pub struct ConditionsForSendingCompleteTrees {
     /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
     /// must keep them in memory during the query.
     pub bytes_max: usize,
     /// The call tries that the querier already has, and that need not be sent.
-    pub known: Arc<QuerierCachedTries>,
+    pub known: Arc<CallTriesCachedByQuerier>,
 }
 
 /// The call tries that a querier has cached, and that other servers need not send again. A call trie holds the paths of a tree without
@@ -47,9 +47,9 @@ pub struct CompleteTreeConditions {
 ///
 /// On the querier, this set keeps the call tries in memory until the query ends. On the other servers, the set holds only their ids.
 #[derive(Default)]
-pub struct QuerierCachedTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
+pub struct CallTriesCachedByQuerier(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
-impl QuerierCachedTries {
+impl CallTriesCachedByQuerier {
     /// Creates the set on the querier, which holds the call tries themselves.
     pub fn from_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
@@ -77,28 +77,33 @@ impl QuerierCachedTries {
     }
 }
 
-impl PartialEq for QuerierCachedTries {
+impl PartialEq for CallTriesCachedByQuerier {
     fn eq(&self, other: &Self) -> bool {
         self.ids().eq(other.ids())
     }
 }
 
-impl Eq for QuerierCachedTries {}
+impl Eq for CallTriesCachedByQuerier {}
 
-impl std::fmt::Debug for QuerierCachedTries {
+impl std::fmt::Debug for CallTriesCachedByQuerier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(self.ids()).finish()
     }
 }
 
-impl CompleteTreeConditions {
+impl ConditionsForSendingCompleteTrees {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
     /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
-    pub(super) fn choose(&self, trees: &[SourceTree], merge_bytes: usize, wants_all: bool) -> Option<Vec<SourceTree>> {
+    pub(super) fn choose(
+        &self,
+        trees: &[CallTreeOfDataSource],
+        merge_bytes: usize,
+        wants_all: bool,
+    ) -> Option<Vec<CallTreeOfDataSource>> {
         let mut bytes = merge_bytes;
         let mut values = 0;
         for tree in trees {
-            let kept_bytes = tree.trie().cache_charge_bytes();
+            let kept_bytes = tree.trie().bytes_counted_in_querier_cache();
             bytes += kept_bytes.unwrap_or_else(|| tree.trie().memory_bytes());
             bytes += TREE_BYTES + tree.value_count() * VALUE_BYTES;
             // A call trie that the querier does not cache is sent with every response, so its nodes count too.
@@ -112,14 +117,14 @@ impl CompleteTreeConditions {
 
     /// Returns a tree in the form in which it is sent. Normally it keeps its shared call trie, which the querier can cache for later
     /// queries. If the tree uses very little of the trie and the querier lacks it, only the used paths are sent.
-    fn prepare(&self, tree: &SourceTree) -> SourceTree {
+    fn prepare(&self, tree: &CallTreeOfDataSource) -> CallTreeOfDataSource {
         let is_sparse = tree.is_shared() && tree.value_count() * SPARSE_SHARE <= tree.len();
         if is_sparse && !self.known.contains(tree.trie()) { tree.copy_paths() } else { tree.clone() }
     }
 }
 
 /// Merges trees by name. Returns `None` as soon as that needs more than `bytes_max`.
-pub(super) fn merge(trees: &[SourceTree], bytes_max: usize) -> Option<SourceTree> {
+pub(super) fn merge(trees: &[CallTreeOfDataSource], bytes_max: usize) -> Option<CallTreeOfDataSource> {
     let mut merged = Tree::new();
     for tree in trees {
         tree.merge_into(&mut merged);
@@ -127,5 +132,5 @@ pub(super) fn merge(trees: &[SourceTree], bytes_max: usize) -> Option<SourceTree
             return None;
         }
     }
-    Some(SourceTree::from(&merged))
+    Some(CallTreeOfDataSource::from(&merged))
 }

@@ -39,7 +39,10 @@ fn fuzz_selector() {
             assert_eq!(again.matches(labels), selector.matches(labels), "{written}");
             let service = labels.value_or_empty("service_name");
             // If a series matches, its partition must not be skipped.
-            assert!(!selector.matches(labels) || selector.may_match_label("service_name", service), "{written}");
+            assert!(
+                !selector.matches(labels) || selector.may_match_series_with_label("service_name", service),
+                "{written}"
+            );
         }
     });
 }

@@ -11,7 +11,7 @@ use flamelake_model::varint::unzigzag;
 use flamelake_model::{ErrorCode, HasErrorCode, ProfileId};
 
 use super::deltas;
-use super::{Function, Line, Location, Mapping, ProfileFrame, SampleGroup, StringTable, ValueType};
+use super::{Function, Line, Location, Mapping, ProfileFrame, SampleRangeWithEqualLabels, StringTable, ValueType};
 use crate::reader::ProtobufReader;
 
 pub(super) const VERSION: u8 = 1;
@@ -127,7 +127,7 @@ impl ProfileFrame {
             let samples_start = end;
             let samples = u32::try_from(input.number()?).map_err(|_| SAMPLES)?;
             end = end.checked_add(samples).ok_or(SAMPLES)?;
-            Ok(SampleGroup { labels, samples_start, samples_end: end })
+            Ok(SampleRangeWithEqualLabels { labels, samples_start, samples_end: end })
         })?;
         Ok(())
     }
@@ -146,7 +146,7 @@ impl ProfileFrame {
         }
         let values = samples.checked_mul(self.sample_types.len()).ok_or(SAMPLES)?;
         self.sample_values = input.exactly(values, 1, |input| {
-            i64::try_from(input.reader.wide_varint()?).map_err(|_| "a value is negative")
+            i64::try_from(input.reader.read_typically_long_varint()?).map_err(|_| "a value is negative")
         })?;
         let flags = input.byte()?;
         if flags & 1 != 0 {
@@ -225,7 +225,7 @@ fn decode_locations(
     let mut last_line = 0i64;
     let locations = input.counted_items(count, 3, |input| {
         let mapping = input.index(mappings, "a location refers to a mapping that does not exist")?;
-        address = address.wrapping_add(unzigzag(input.reader.wide_varint()?) as u64);
+        address = address.wrapping_add(unzigzag(input.reader.read_typically_long_varint()?) as u64);
         let of_location = input.number()?;
         let lines_start = lines.len() as u32;
         for _ in 0..of_location >> 1 {

@@ -74,7 +74,7 @@ pub(super) fn read(
     let mut items = Vec::with_capacity(count.min(reader.rest.len()));
     let mut last = 0i64;
     while items.len() < count {
-        let four = if items.len() + 4 <= count { reader.four_short_varints() } else { None };
+        let four = if items.len() + 4 <= count { reader.try_read_four_short_varints() } else { None };
         let mut next = |delta: u64| {
             last = last.wrapping_add(unzigzag(delta));
             last as u64

@@ -7,11 +7,12 @@ use flamelake_model::{ProfileId, label_name};
 use hashbrown::HashMap;
 
 use super::rebase::Rebase;
-use super::{SERVER_LABELS, SamplesByLabels};
+use super::{SERVER_LABELS, SamplesGroupedByLabels};
 use crate::demangle::{demangle, may_be_mangled};
 use crate::error::DecodeError;
 use crate::frame::{
-    Function, Line, Location, Mapping, ProfileFrame, SampleGroup, StringRef, StringTable, UncheckedStrings, ValueType,
+    Function, Line, Location, Mapping, ProfileFrame, SampleRangeWithEqualLabels, StringRef, StringTable,
+    UncheckedStrings, ValueType,
 };
 use crate::id_map::ABSENT;
 use crate::normalise::{NormalisedSamples, StubLocation, add_values};
@@ -85,7 +86,7 @@ struct IdColumns {
 }
 
 impl IdColumns {
-    fn of(split: &SamplesByLabels) -> Self {
+    fn of(split: &SamplesGroupedByLabels) -> Self {
         Self {
             spans: split.sets.iter().any(|set| set.span != 0),
             traces: split.sets.iter().any(|set| set.trace != [0; 16]),
@@ -98,7 +99,7 @@ impl FrameWriter {
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
-        split: &SamplesByLabels,
+        split: &SamplesGroupedByLabels,
         id: ProfileId,
     ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let period = source.profile.period_type;
@@ -115,7 +116,7 @@ impl FrameWriter {
     fn frame(
         &mut self,
         source: &Source<'_>,
-        split: &SamplesByLabels,
+        split: &SamplesGroupedByLabels,
         service: &str,
         series: &BTreeMap<Labels<'_>, Vec<u32>>,
         id: ProfileId,
@@ -148,7 +149,11 @@ impl FrameWriter {
             let labels = labels
                 .map(|(n, v)| (label_strings.get(&mut self.texts, n), label_strings.get(&mut self.texts, v)))
                 .collect();
-            frame.groups.push(SampleGroup { labels, samples_start, samples_end: frame.sample_stacks.len() as u32 });
+            frame.groups.push(SampleRangeWithEqualLabels {
+                labels,
+                samples_start,
+                samples_end: frame.sample_stacks.len() as u32,
+            });
         }
         drop_empty_ids(&mut frame);
         frame.strings = std::mem::take(&mut self.texts).check();
@@ -180,7 +185,7 @@ impl FrameWriter {
     fn order_samples<'a>(
         &mut self,
         normalised: &NormalisedSamples,
-        split: &SamplesByLabels,
+        split: &SamplesGroupedByLabels,
         series: impl Iterator<Item = &'a Vec<u32>> + Clone,
     ) -> SampleOrder {
         let most = split.sets.iter().map(|set| set.group as usize + 1).max().unwrap_or(0);
@@ -224,7 +229,7 @@ impl FrameWriter {
     fn samples(
         &mut self,
         source: &Source<'_>,
-        split: &SamplesByLabels,
+        split: &SamplesGroupedByLabels,
         samples: std::ops::Range<usize>,
         has_sets: bool,
         IdColumns { spans, traces }: IdColumns,
@@ -477,7 +482,7 @@ fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, perio
     let kept = labels.iter().filter(|(name, value)| !value.is_empty() && !SERVER_LABELS.contains(&name.as_str()));
     let mut stored: Labels<'a> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
     for (name, value) in [
-        (label_name::SERVICE_NAME_PRIVATE, stored.get(label_name::SERVICE_NAME).copied().unwrap_or_default()),
+        (label_name::SERVICE_NAME_SERVER_COPY, stored.get(label_name::SERVICE_NAME).copied().unwrap_or_default()),
         (label_name::PERIOD_TYPE, period_type),
         (label_name::PERIOD_UNIT, period_unit),
     ] {
@@ -489,7 +494,7 @@ fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, perio
 }
 
 /// Whether these series include all samples of the profile. That is usual, because most profiles have only one service.
-fn covers_all_groups(split: &SamplesByLabels, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
+fn covers_all_groups(split: &SamplesGroupedByLabels, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
     series.values().map(Vec::len).sum::<usize>() == split.groups.len()
 }
 

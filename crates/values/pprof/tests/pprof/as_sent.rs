@@ -1,7 +1,7 @@
 //! Input that other readers drop or reject but Flamelake keeps: invalid UTF-8, unusual type names, and incomplete stack frames.
 
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_pprof::{DecodeError, MergedProfileTiming, PprofBuilder, PprofMeta, series_labels};
+use flamelake_pprof::{DecodeError, MergedProfileTiming, PprofBuilder, PprofMetadata, series_labels};
 use flamelake_testkit::{ProfileBuilder, wire};
 
 use crate::support::{cpu_series, frame, frames_with, group_labels, limits, series, text};
@@ -13,7 +13,7 @@ fn type_ids(frame: &ProfileFrame) -> Vec<String> {
 
 #[test]
 fn samples_without_a_stack_are_in_the_total() {
-    let profile = ProfileBuilder::cpu().stack("", &[4]).folded_stacks("main;work 1").stack("", &[2]);
+    let profile = ProfileBuilder::cpu().add_sample("", &[4]).folded_stacks("main;work 1").add_sample("", &[2]);
     assert_eq!(text(&frame(&profile.encode_uncompressed())), "[no stack] 6\nmain;work 1");
 }
 
@@ -76,10 +76,10 @@ fn a_type_that_is_listed_twice_is_one() {
 #[test]
 fn labels_of_one_name_are_one() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("k", "2").label("k", "1").label("k", "2");
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.label("k", "1").label("k", "2");
         });
     let frame = frame(&profile.encode_uncompressed());
@@ -99,7 +99,7 @@ fn encoded_names_are_readable_and_kept_beside() {
 
 #[test]
 fn addresses_stay_where_there_is_no_function() {
-    let profile = ProfileBuilder::cpu().mapping("/bin/shop", "ab12", 0x1000, 0x2000, true);
+    let profile = ProfileBuilder::cpu().add_binary_mapping("/bin/shop", "ab12", 0x1000, 0x2000, true);
     let frame = frame(&profile.folded_stacks("main@0x1100;@0x1200 1").encode_uncompressed());
     assert_eq!(text(&frame), "main@0x1100;@0x1200 1");
     let mut places: Vec<_> = frame.mappings.iter().map(|m| (m.has_functions, m.memory_start, m.memory_limit)).collect();
@@ -145,7 +145,7 @@ fn files_say_when_their_profiles_were_taken() {
     }
     assert_eq!(coverage, MergedProfileTiming { time_nanos: 20, duration_nanos: 20, period: 7 });
     let mut part = PprofBuilder::new();
-    let mapping = part.intern_mapping(flamelake_pprof::MappingParts { filename: "/bin/shop", ..Default::default() });
+    let mapping = part.intern_mapping(flamelake_pprof::MappingToIntern { filename: "/bin/shop", ..Default::default() });
     let location = part.intern_location(mapping, 0x10, false, &[]);
     part.add_sample(&[location], 3);
     part.add_timing(coverage);
@@ -155,7 +155,7 @@ fn files_say_when_their_profiles_were_taken() {
     assert_eq!(whole.merged_timing(), MergedProfileTiming { time_nanos: 20, duration_nanos: 40, period: 7 });
     whole.name_unsymbolised_locations();
     let profile_type = flamelake_model::ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap();
-    let meta = PprofMeta::for_file(&profile_type, flamelake_model::TimestampMs(1), whole.merged_timing());
+    let meta = PprofMetadata::for_file(&profile_type, flamelake_model::TimestampMs(1), whole.merged_timing());
     let written = whole.encode(Some(&meta));
     let profile = <crate::message::Profile as prost::Message>::decode(written.as_slice()).unwrap();
     assert_eq!((profile.time_nanos, profile.duration_nanos, profile.period), (20, 40, 7));
@@ -164,10 +164,10 @@ fn files_say_when_their_profiles_were_taken() {
 
 #[test]
 fn series_have_one_fingerprint_exactly_if_their_labels_are_equal() {
-    let shop = || flamelake_testkit::FrameBuilder::cpu("shop");
+    let shop = || flamelake_testkit::ProfileFrameBuilder::cpu("shop");
     let frames = [
         shop().start_series(&[("pod", "a")]),
-        shop().start_series(&[("pod", "a")]).stack("other", &[2]),
+        shop().start_series(&[("pod", "a")]).add_sample("other", &[2]),
         shop().start_series(&[("pod", "b")]),
         shop().start_series(&[("po", "da")]),
         shop().sample_types(&[("wall", "nanoseconds")]).start_series(&[("pod", "a")]),
@@ -175,7 +175,7 @@ fn series_have_one_fingerprint_exactly_if_their_labels_are_equal() {
         shop().period("wall", "nanoseconds", 1).start_series(&[("pod", "a")]),
     ];
     let series = frames.map(|frame| {
-        let frame = frame.stack("main", &[1]).build();
+        let frame = frame.add_sample("main", &[1]).build();
         (series_labels(&frame, &frame.groups[0], 0), flamelake_pprof::series_fingerprint(&frame, &frame.groups[0], 0))
     });
     for (a, b) in series.iter().flat_map(|a| series.iter().map(move |b| (a, b))) {

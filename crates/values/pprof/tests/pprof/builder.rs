@@ -3,7 +3,7 @@
 use flamelake_model::query::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{FunctionParts, MappingParts, PprofBuilder, PprofMeta, render_dot_graph};
+use flamelake_pprof::{FunctionToIntern, MappingToIntern, PprofBuilder, PprofMetadata, render_dot_graph};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -12,14 +12,17 @@ use crate::message::Profile;
 fn feed(builder: &mut PprofBuilder, folded: &str) {
     for line in folded.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (stack, value) = line.rsplit_once(' ').unwrap();
-        let mapping =
-            builder.intern_mapping(MappingParts { filename: "app", has_functions: true, ..MappingParts::default() });
+        let mapping = builder.intern_mapping(MappingToIntern {
+            filename: "app",
+            has_functions: true,
+            ..MappingToIntern::default()
+        });
         let mut locations = Vec::new();
         for frame in stack.split(';').rev() {
             let inner_first = frame.split(" > ").collect::<Vec<_>>().into_iter().rev();
             let lines: Vec<Line> = inner_first
                 .map(|name| {
-                    let function = FunctionParts { name, system_name: name, filename: "f.go", start_line: 1 };
+                    let function = FunctionToIntern { name, system_name: name, filename: "f.go", start_line: 1 };
                     Line { function: builder.intern_function(function), line: name.len() as i64 }
                 })
                 .collect();
@@ -55,7 +58,7 @@ fn equal_stacks_are_summed() {
 
 #[test]
 fn metadata_follow_the_profile_type() {
-    let of = |id: &str| PprofMeta::for_api_query(&ProfileType::parse(id).unwrap(), TimestampMs(1234));
+    let of = |id: &str| PprofMetadata::for_api_query(&ProfileType::parse(id).unwrap(), TimestampMs(1234));
     let written = built("a 1").encode(Some(&of("memory:inuse_space:bytes:space:bytes")));
     let profile = Profile::decode(written.as_slice()).unwrap();
     let value_type = |t: &crate::message::ValueType| format!("{}:{}", profile.text(t.kind), profile.text(t.unit));
@@ -71,7 +74,7 @@ fn metadata_follow_the_profile_type() {
 
 #[test]
 fn nothing_is_no_bytes() {
-    assert!(PprofBuilder::new().encode(Some(&PprofMeta::default())).is_empty());
+    assert!(PprofBuilder::new().encode(Some(&PprofMetadata::default())).is_empty());
     assert!(PprofBuilder::new().merge_encoded(&[]).is_ok());
     assert!(PprofBuilder::new().merge_encoded(&[0xff]).is_err());
 }
@@ -87,12 +90,12 @@ fn encoded_partials_merge() {
 #[test]
 fn mappings_are_equal_by_pages_offset_and_binary() {
     let mut builder = PprofBuilder::new();
-    let parts = |start, limit, filename, build_id| MappingParts {
+    let parts = |start, limit, filename, build_id| MappingToIntern {
         memory_start: start,
         memory_limit: limit,
         filename,
         build_id,
-        ..MappingParts::default()
+        ..MappingToIntern::default()
     };
     let first = builder.intern_mapping(parts(0x1000, 0x1800, "app", ""));
     let moved = builder.intern_mapping(parts(0x5000, 0x5fff, "app", ""));

@@ -1,7 +1,7 @@
 //! The frame encoding: round trips, headers, and that no input makes the decoder panic.
 
 use flamelake_pprof::frame::{ProfileFrame, ProfileFrameError};
-use flamelake_testkit::{FrameBuilder, ProfileBuilder};
+use flamelake_testkit::{ProfileBuilder, ProfileFrameBuilder};
 use proptest::prelude::*;
 
 use crate::support::frame;
@@ -13,13 +13,13 @@ fn encoded(frame: &ProfileFrame) -> Vec<u8> {
 }
 
 fn rich() -> ProfileFrame {
-    FrameBuilder::new("shop", "process_cpu")
+    ProfileFrameBuilder::new("shop", "process_cpu")
         .id_from_number(42)
         .time_ns(1_700_000_000_000_000_123)
         .duration_ns(10_000_000_000)
         .sample_types(&[("samples", "count"), ("cpu", "nanoseconds")])
         .start_series(&[("pod", "a")])
-        .stack_with_span("main;work", &[1, 0], 77, [3; 16])
+        .add_sample_with_span("main;work", &[1, 0], 77, [3; 16])
         .folded_stacks("main;work;leaf 3 4\nmain;other 0 9223372036854775807")
         .start_series(&[("pod", "b"), ("naïve", "ünïcode")])
         .folded_stacks("main 5 6")
@@ -30,15 +30,15 @@ fn rich() -> ProfileFrame {
 fn frames_survive_a_round_trip() {
     for frame in [
         rich(),
-        FrameBuilder::cpu("s").folded_stacks("a 1").build(),
+        ProfileFrameBuilder::cpu("s").folded_stacks("a 1").build(),
         frame(
             &ProfileBuilder::cpu()
-                .mapping("/bin/x", "id", 0x1000, u64::MAX, false)
+                .add_binary_mapping("/bin/x", "id", 0x1000, u64::MAX, false)
                 .folded_stacks("@0xffffffffffffffff 1")
                 .encode_uncompressed(),
         ),
         frame(&ProfileBuilder::heap().folded_stacks("a > b:-5;c 1 2 3 4").encode_uncompressed()),
-        frame(&ProfileBuilder::cpu().stack("", &[1]).encode_uncompressed()),
+        frame(&ProfileBuilder::cpu().add_sample("", &[1]).encode_uncompressed()),
     ] {
         let bytes = encoded(&frame);
         assert_eq!(ProfileFrame::decode(&bytes).as_ref(), Ok(&frame));

@@ -6,7 +6,7 @@ use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::scan::ScannedProfile;
 use flamelake_pprof::{PprofBuilder, ProfileDecoder, ProfileLimits};
 use flamelake_testkit::profile::gunzip;
-use flamelake_testkit::shared_file;
+use flamelake_testkit::read_shared_test_data_or_skip;
 use prost::Message;
 
 use crate::message::Profile;
@@ -39,7 +39,7 @@ const FILES: [&str; 23] = [
 ];
 
 fn file(name: &str) -> Option<Vec<u8>> {
-    shared_file("corpus test", &format!("corpus/pprof/{name}.pb.gz"))
+    read_shared_test_data_or_skip("corpus test", &format!("corpus/pprof/{name}.pb.gz"))
 }
 
 fn roomy() -> ProfileLimits {
@@ -106,7 +106,7 @@ fn frames_make_the_pprof_they_came_from() {
 }
 
 fn feed(frame: &ProfileFrame, builder: &mut PprofBuilder) {
-    use flamelake_pprof::{FunctionParts, MappingParts};
+    use flamelake_pprof::{FunctionToIntern, MappingToIntern};
     let text = |at: u32| frame.strings.get(at);
     let functions: Vec<u32> = frame
         .functions
@@ -115,14 +115,14 @@ fn feed(frame: &ProfileFrame, builder: &mut PprofBuilder) {
             let name = text(f.name);
             let system_name = text(f.system_name);
             let filename = text(f.filename);
-            builder.intern_function(FunctionParts { name, system_name, filename, start_line: f.start_line })
+            builder.intern_function(FunctionToIntern { name, system_name, filename, start_line: f.start_line })
         })
         .collect();
     let mappings: Vec<_> = frame
         .mappings
         .iter()
         .map(|m| {
-            builder.intern_mapping(MappingParts {
+            builder.intern_mapping(MappingToIntern {
                 filename: text(m.filename),
                 build_id: text(m.build_id),
                 ..Default::default()

@@ -5,10 +5,10 @@ use std::io::Read as _;
 
 use flamelake_pprof::ProfileDecoder;
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_pprof::inflate::Inflater;
+use flamelake_pprof::inflate::GzipDecompressor;
 use flamelake_pprof::scan::ScannedProfile;
 use flamelake_testkit::profile::gzip;
-use flamelake_testkit::{FrameBuilder, ProfileBuilder, fuzz};
+use flamelake_testkit::{ProfileBuilder, ProfileFrameBuilder, fuzz};
 use prost::Message;
 
 use crate::message::Profile;
@@ -19,7 +19,7 @@ use crate::support::{ID, limits};
 const LIMIT: usize = 1 << 20;
 
 fn messages() -> Vec<Vec<u8>> {
-    let native = ProfileBuilder::cpu().mapping("/bin/app", "build", 0x1000, 0x9000, false);
+    let native = ProfileBuilder::cpu().add_binary_mapping("/bin/app", "build", 0x1000, 0x9000, false);
     vec![
         ProfileBuilder::cpu().folded_stacks("main;work 10\nmain;work;leaf 20\nmain 1").time_ns(5).encode_uncompressed(),
         ProfileBuilder::heap()
@@ -28,10 +28,10 @@ fn messages() -> Vec<Vec<u8>> {
             .encode_uncompressed(),
         native.folded_stacks("@0x1010;@0x1020 3\nmain@0x1030;@0x1010 4").duration_ns(9).encode_uncompressed(),
         ProfileBuilder::cpu()
-            .sample("main;f", &[5], |s| {
+            .add_sample_with_labels("main;f", &[5], |s| {
                 s.label("pod", "a").span(77).trace([3; 16]).numeric_label("bytes", 8);
             })
-            .sample("main;f", &[6], |s| {
+            .add_sample_with_labels("main;f", &[6], |s| {
                 s.label("pod", "b").label("zone", "x");
             })
             .encode_uncompressed(),
@@ -79,11 +79,11 @@ fn first_member(bytes: &[u8]) -> Option<Vec<u8>> {
 
 #[test]
 fn fuzz_gzip() {
-    let mut inflater = Inflater::default();
+    let mut inflater = GzipDecompressor::default();
     fuzz::fuzz_with_mutations("gzip", &packed(), |bytes| {
         let theirs = inflated(bytes);
         if let Ok(ours) = inflater.decompress(bytes, LIMIT) {
-            // Trailing bytes that end in the member's size go unnoticed (see `Inflater::decompress`). The output must then be the first member.
+            // Trailing bytes that end in the member's size go unnoticed (see `GzipDecompressor::decompress`). The output must then be the first member.
             assert_eq!(Some(ours), theirs.or_else(|| first_member(bytes)).as_deref());
         }
     });
@@ -109,7 +109,7 @@ fn fuzz_pprof_push() {
     let mut decoder = ProfileDecoder::new();
     fuzz::fuzz_with_mutations("pprof push", &packed(), |bytes| {
         let Ok(frames) = decoder.decode_to_profile_frames(bytes, &spy(), &limits, ID) else { return };
-        let theirs = Profile::decode(decoder.identifying_bytes()).expect("we read it");
+        let theirs = Profile::decode(decoder.bytes_that_identify_content()).expect("we read it");
         // The format does not define which entry a duplicate id refers to.
         if !has_distinct_ids(&theirs) {
             return;
@@ -136,19 +136,19 @@ fn truncated() -> Vec<Vec<u8>> {
     };
     let cpu = |starts: &[u32]| {
         let start = |builder: ProfileBuilder, (at, from): (usize, &u32)| {
-            builder.stack(&stack(*from, 63, &format!("leaf{}", at % 3)), &[at as i64 + 1])
+            builder.add_sample(&stack(*from, 63, &format!("leaf{}", at % 3)), &[at as i64 + 1])
         };
         starts
             .iter()
             .enumerate()
             .fold(ProfileBuilder::cpu(), start)
-            .stack(&stack(0, 40, "short"), &[5])
+            .add_sample(&stack(0, 40, "short"), &[5])
             .encode_uncompressed()
     };
     let heap = ProfileBuilder::heap()
-        .stack(&stack(3, 31, "a"), &[1, 2, 3, 4])
-        .stack(&stack(0, 31, "b"), &[1, 2, 0, 0])
-        .stack(&stack(5, 31, "b"), &[0, 0, 1, 9]);
+        .add_sample(&stack(3, 31, "a"), &[1, 2, 3, 4])
+        .add_sample(&stack(0, 31, "b"), &[1, 2, 0, 0])
+        .add_sample(&stack(5, 31, "b"), &[0, 0, 1, 9]);
     vec![cpu(&[0, 2, 4, 8, 12]), cpu(&[0, 0, 89, 45, 46]), heap.encode_uncompressed()]
 }
 
@@ -173,7 +173,7 @@ fn fuzz_go_repair() {
         assert_eq!(repaired.is_ok(), as_sent.is_ok());
         let (Ok(repaired), Ok(as_sent)) = (repaired, as_sent) else { return };
         repaired.iter().for_each(round_trip);
-        let sent = Profile::decode(plain.identifying_bytes()).expect("we read it");
+        let sent = Profile::decode(plain.bytes_that_identify_content()).expect("we read it");
         let is_whole = as_sent.iter().map(|frame| frame.sample_stacks.len()).sum::<usize>() == sent.sample.len();
         if is_whole && has_distinct_ids(&sent) {
             assert_eq!(totals(&repaired), totals(&as_sent));
@@ -206,8 +206,9 @@ fn fuzz_frame() {
         let frames = decoder.decode_to_profile_frames(&message, &spy(), &limits(), ID).unwrap_or_default();
         corpus.extend(frames.iter().map(encoded));
     }
-    let built =
-        FrameBuilder::new("shop", "memory").sample_types(&[("a", "b"), ("c", "d")]).start_series(&[("pod", "ü")]);
+    let built = ProfileFrameBuilder::new("shop", "memory")
+        .sample_types(&[("a", "b"), ("c", "d")])
+        .start_series(&[("pod", "ü")]);
     corpus.push(encoded(&built.folded_stacks("main;work 3 4\nmain 0 9223372036854775807").build()));
     fuzz::fuzz_with_mutations("frame", &corpus, |bytes| {
         let header = ProfileFrame::peek_header(bytes).map(|header| header.time_ns);

@@ -90,7 +90,7 @@ fn chain(from: usize, to: usize) -> String {
 
 fn heap(stacks: &[(String, i64)]) -> ProfileBuilder {
     stacks.iter().fold(ProfileBuilder::new(&[("inuse_space", "bytes")]), |profile, (stack, value)| {
-        profile.stack(stack, &[*value])
+        profile.add_sample(stack, &[*value])
     })
 }
 
@@ -130,7 +130,7 @@ fn profiles_without_deep_stacks_are_no_candidates() {
     let stacks = [(chain(40, 8), 1), (chain(39, 8), 2)];
     assert!(fixed(heap(&stacks)).contains(&format!("{} 2", chain(39, 8))));
     // CPU profiles are truncated at depth 64.
-    let cpu = |stack: String| ProfileBuilder::cpu().stack(&stack, &[1]).stack(&chain(40, 2), &[2]);
+    let cpu = |stack: String| ProfileBuilder::cpu().add_sample(&stack, &[1]).add_sample(&chain(40, 2), &[2]);
     assert!(fixed(cpu(chain(41, 2))).contains(&format!("{} 2", chain(40, 2))));
     assert!(fixed(cpu(format!("{};{}", chain(41, 2), chain(130, 105)))).contains(&format!("{} 2", chain(41, 2))));
 }

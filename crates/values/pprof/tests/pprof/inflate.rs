@@ -1,11 +1,11 @@
 //! Tests the output of the gzip decompressor, and that it never exceeds the size limit.
 
 use flamelake_pprof::DecodeError;
-use flamelake_pprof::inflate::Inflater;
+use flamelake_pprof::inflate::GzipDecompressor;
 use flamelake_testkit::profile::gzip;
 
 fn run(input: &[u8], limit: usize) -> Result<Vec<u8>, DecodeError> {
-    Inflater::default().decompress(input, limit).map(<[u8]>::to_vec)
+    GzipDecompressor::default().decompress(input, limit).map(<[u8]>::to_vec)
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn the_size_in_the_trailer_is_not_believed() {
 
 #[test]
 fn buffers_are_reused_without_mixing() {
-    let mut inflater = Inflater::default();
+    let mut inflater = GzipDecompressor::default();
     assert_eq!(inflater.decompress(&gzip(&[1; 1000], 6), 5000).unwrap().len(), 1000);
     assert_eq!(inflater.decompress(&gzip(b"ab", 6), 5000).unwrap(), b"ab");
     assert!(inflater.decompress(&[0x1f, 0x8b, 8], 5000).is_err());

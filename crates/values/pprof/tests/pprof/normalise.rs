@@ -30,10 +30,10 @@ fn equal_stacks_are_summed() {
 #[test]
 fn numeric_labels_do_not_part_samples() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.numeric_label("bytes", 16);
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.numeric_label("bytes", 32);
         });
     check(profile, "a 3");
@@ -41,7 +41,7 @@ fn numeric_labels_do_not_part_samples() {
 
 #[test]
 fn sums_stop_at_the_largest_number() {
-    check(ProfileBuilder::cpu().stack("a", &[i64::MAX]).stack("a", &[9]), &format!("a {}", i64::MAX));
+    check(ProfileBuilder::cpu().add_sample("a", &[i64::MAX]).add_sample("a", &[9]), &format!("a {}", i64::MAX));
 }
 
 #[test]
@@ -88,13 +88,13 @@ fn named_code_keeps_its_addresses() {
     const LIBRARY: u64 = 0x7f12_0000_0000;
     let profile = |at: u64| {
         ProfileBuilder::cpu()
-            .mapping("/bin/app", "b1", 0x1000, 0x2000, true)
+            .add_binary_mapping("/bin/app", "b1", 0x1000, 0x2000, true)
             .folded_stacks("main@0x1100 1")
-            .mapping("/lib/libc", "b2", 0x3000, 0x4000, false)
+            .add_binary_mapping("/lib/libc", "b2", 0x3000, 0x4000, false)
             .folded_stacks("@0x3100 2")
-            .mapping("/lib/libssl", "b3", at, at + 0x1000, true)
+            .add_binary_mapping("/lib/libssl", "b3", at, at + 0x1000, true)
             .folded_stacks(&format!("read@{:#x} 4", at + 0x10))
-            .mapping("//anon", "", at, at + 0x1000, true)
+            .add_binary_mapping("//anon", "", at, at + 0x1000, true)
             .folded_stacks(&format!("jit@{:#x} 8", at + 0x10))
     };
     let frame = frame(&profile(LIBRARY).encode_uncompressed());
@@ -148,7 +148,7 @@ fn ids_may_be_sparse() {
 
 #[test]
 fn series_labels_name_the_type() {
-    let frame = frame(&ProfileBuilder::heap().stack("a", &[1, 2, 3, 4]).encode_uncompressed());
+    let frame = frame(&ProfileBuilder::heap().add_sample("a", &[1, 2, 3, 4]).encode_uncompressed());
     let labels = flamelake_pprof::series_labels(&frame, &frame.groups[0], 3);
     assert_eq!(
         labels.to_string(),

@@ -215,9 +215,9 @@ pub(crate) fn spy() -> Vec<(String, String)> {
 }
 
 fn small_message() -> Vec<u8> {
-    let builder = flamelake_testkit::ProfileBuilder::heap().mapping("/bin/a", "b", 1, 2, false);
+    let builder = flamelake_testkit::ProfileBuilder::heap().add_binary_mapping("/bin/a", "b", 1, 2, false);
     builder
-        .sample("main;a > b@0x5", &[1, 2, 3, 4], |s| {
+        .add_sample_with_labels("main;a > b@0x5", &[1, 2, 3, 4], |s| {
             s.label("k", "v").span(4).numeric_label("n", 2);
         })
         .time_ns(9)

@@ -9,26 +9,26 @@ use crate::support::{ID, cpu_series, frame, frames_with, group_labels, limits, s
 #[test]
 fn samples_are_grouped_by_their_labels() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("thread", "x");
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.label("thread", "y");
         })
-        .sample("a", &[3], |s| {
+        .add_sample_with_labels("a", &[3], |s| {
             s.label("thread", "x");
         })
-        .stack("a", &[4]);
+        .add_sample("a", &[4]);
     assert_eq!(text(&frame(&profile.encode_uncompressed())), "\na 4\n[thread=x]\na 4\n[thread=y]\na 2");
 }
 
 #[test]
 fn the_order_of_labels_in_a_sample_does_not_matter() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("k", "1").label("l", "2");
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.label("l", "2").label("k", "1");
         });
     assert_eq!(text(&frame(&profile.encode_uncompressed())), "a 3");
@@ -38,16 +38,16 @@ fn the_order_of_labels_in_a_sample_does_not_matter() {
 fn ids_of_spans_and_traces_stay_on_samples() {
     let trace = 0x0102_u128.to_be_bytes();
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.span(7);
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.span(8).trace(trace);
         })
-        .sample("a", &[4], |s| {
+        .add_sample_with_labels("a", &[4], |s| {
             s.span(7).label("thread", "x");
         })
-        .sample("a", &[3], |s| {
+        .add_sample_with_labels("a", &[3], |s| {
             s.label("profile_id", "0700000000000000");
         });
     assert_eq!(
@@ -60,10 +60,10 @@ fn ids_of_spans_and_traces_stay_on_samples() {
 #[test]
 fn ids_that_do_not_parse_are_none() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("span_id", "xyz").label("trace_id", "12");
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.label("span_id", "+123456789abcdef");
         });
     let frame = frame(&profile.encode_uncompressed());
@@ -74,10 +74,10 @@ fn ids_that_do_not_parse_are_none() {
 #[test]
 fn the_series_label_wins() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("pod", "sample");
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.label("pod", "other");
         });
     let series = series(&[("__name__", "process_cpu"), ("service_name", "s"), ("pod", "series")]);
@@ -88,7 +88,7 @@ fn the_series_label_wins() {
 
 #[test]
 fn empty_labels_go_with_all_of_their_name() {
-    let profile = ProfileBuilder::cpu().sample("a", &[1], |s| {
+    let profile = ProfileBuilder::cpu().add_sample_with_labels("a", &[1], |s| {
         s.label("pod", "sample");
     });
     let series = series(&[("__name__", "n"), ("service_name", "s"), ("pod", ""), ("pod", "x"), ("env", "p")]);
@@ -118,19 +118,19 @@ fn labels_of_the_server_replace_the_clients() {
 #[test]
 fn groups_that_end_equal_are_merged() {
     let profile = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("pod", "x");
         })
-        .sample("a", &[2], |s| {
+        .add_sample_with_labels("a", &[2], |s| {
             s.label("pod", "y");
         })
-        .sample("b", &[3], |s| {
+        .add_sample_with_labels("b", &[3], |s| {
             s.label("pod", "y");
         })
-        .sample("a", &[4], |s| {
+        .add_sample_with_labels("a", &[4], |s| {
             s.label("pod", "y").span(9);
         })
-        .sample("a", &[5], |s| {
+        .add_sample_with_labels("a", &[5], |s| {
             s.label("pod", "gone");
         })
         .encode_uncompressed();
@@ -151,7 +151,7 @@ fn a_small_profile_cannot_unfold_into_huge_labels() {
     let long = "x".repeat(2000);
     let mut profile = ProfileBuilder::cpu();
     for request in 0..40_000 {
-        profile = profile.sample("a", &[1], |s| {
+        profile = profile.add_sample_with_labels("a", &[1], |s| {
             s.label("request", &request.to_string()).label("long", &long);
         });
     }
@@ -169,10 +169,10 @@ fn a_small_profile_cannot_unfold_into_huge_labels() {
 #[test]
 fn each_service_is_a_frame() {
     let profile = ProfileBuilder::cpu()
-        .sample("shared;a", &[1], |s| {
+        .add_sample_with_labels("shared;a", &[1], |s| {
             s.label("service_name", "x");
         })
-        .sample("shared;b", &[2], |s| {
+        .add_sample_with_labels("shared;b", &[2], |s| {
             s.label("service_name", "w");
         })
         .encode_uncompressed();
@@ -208,7 +208,7 @@ fn dropped_sample_types_lose_their_column() {
 fn a_decoder_forgets_the_last_profile() {
     let mut decoder = ProfileDecoder::new();
     let big = ProfileBuilder::cpu()
-        .sample("a;b;c", &[1], |s| {
+        .add_sample_with_labels("a;b;c", &[1], |s| {
             s.label("k", "v").span(3);
         })
         .folded_stacks("x;y 2")

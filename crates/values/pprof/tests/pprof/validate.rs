@@ -34,7 +34,7 @@ fn with_tail(tail: &[Vec<u8>]) -> Vec<u8> {
 
 #[test]
 fn a_profile_needs_a_sample_type() {
-    malformed(&ProfileBuilder::new(&[]).stack("a", &[]).encode_uncompressed(), "empty profile");
+    malformed(&ProfileBuilder::new(&[]).add_sample("a", &[]).encode_uncompressed(), "empty profile");
     malformed(b"", "empty profile");
 }
 
@@ -89,7 +89,7 @@ fn samples_and_their_labels_are_counted() {
     assert!(frames_with(&three, &cpu_series(), &at_most(3)).is_ok());
     check(&three, &at_most(2), RejectReason::SamplesLimit, "3 samples, the limit is 2");
     let labelled = ProfileBuilder::cpu()
-        .sample("a", &[1], |s| {
+        .add_sample_with_labels("a", &[1], |s| {
             s.label("k", "v").numeric_label("n", 4);
         })
         .encode_uncompressed();
@@ -134,8 +134,8 @@ fn ids_are_not_zero() {
 
 #[test]
 fn each_sample_has_a_value_a_type() {
-    malformed(&ProfileBuilder::cpu().stack("a", &[1, 2]).encode_uncompressed(), "sample value length mismatch");
-    malformed(&ProfileBuilder::heap().stack("a", &[1]).encode_uncompressed(), "sample value length mismatch");
+    malformed(&ProfileBuilder::cpu().add_sample("a", &[1, 2]).encode_uncompressed(), "sample value length mismatch");
+    malformed(&ProfileBuilder::heap().add_sample("a", &[1]).encode_uncompressed(), "sample value length mismatch");
 }
 
 #[test]

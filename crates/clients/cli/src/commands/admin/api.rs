@@ -3,19 +3,19 @@
 use anyhow::bail;
 use axum::http::{Method, StatusCode};
 use clap::Args;
-use flamelake_client::{Client, is_json};
+use flamelake_client::{Client, has_json_content_type};
 use serde_json::Value;
 use url::Url;
 
-use crate::output::rows::{Format, Rows};
-use crate::output::terminal::print;
+use crate::output::rows::{CliOutputFormat, Rows};
+use crate::output::terminal::print_to_stdout;
 use crate::target::Target;
 
 #[derive(Debug, Args)]
 pub(crate) struct ApiArgs {
     /// Output format.
     #[arg(long, global = true, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
-    pub(super) output: Format,
+    pub(super) output: CliOutputFormat,
     #[command(flatten)]
     pub(super) target: Target,
 }
@@ -27,8 +27,8 @@ impl ApiArgs {
 
     /// Prints the given columns of a JSON object or list of objects. JSON output always includes all fields.
     pub(super) fn print(&self, answer: &Value, columns: &[&'static str]) -> anyhow::Result<()> {
-        if self.output == Format::Json {
-            return print(&format!("{answer:#}\n"));
+        if self.output == CliOutputFormat::Json {
+            return print_to_stdout(&format!("{answer:#}\n"));
         }
         let mut rows = Rows::new(columns);
         for object in answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice) {
@@ -37,7 +37,7 @@ impl ApiArgs {
                 columns.iter().map(|name| object[name].as_array().map_or_else(|| object[name].clone(), join)).collect(),
             );
         }
-        print(&rows.text(self.output).unwrap_or_else(|| rows.draw()))
+        print_to_stdout(&rows.text(self.output).unwrap_or_else(|| rows.draw()))
     }
 }
 
@@ -67,12 +67,12 @@ impl Api {
         let path = &url[url::Position::BeforePath..][1..];
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let response = self.0.send(method, path, &[("content-type", "application/json")], body.into()).await?;
-        if response.status() == StatusCode::NOT_FOUND && !is_json(&response) {
+        if response.status() == StatusCode::NOT_FOUND && !has_json_content_type(&response) {
             bail!(
                 "{} does not serve the admin API: give the admin port in --url, which is 4041 in Kubernetes",
                 self.0.base_url()
             );
         }
-        Ok(self.0.read_json(response)?)
+        Ok(self.0.decode_json_response(response)?)
     }
 }

@@ -11,19 +11,21 @@ use flamelake_analysis::shell::quote_for_shell;
 use flamelake_api::types::v1::Labels;
 use flamelake_client::Client;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::readings::CostReportRequest;
 use flamelake_config::format_duration;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_wire::deletes::{DeleteBody, DeleteList, DeleteState, DeleteStatus, WholeHours};
+use flamelake_wire::deletes::{
+    DeleteProfilesRequestBody, DeleteRequestForHourlySums, DeleteRequestList, DeleteRequestState, DeleteRequestStatus,
+};
 use serde_json::json;
 
 use crate::arguments::SeriesArgs;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, open_queries, show_warnings};
-use crate::output::terminal::{escape_controls, print, print_to_stderr};
+use crate::output::terminal::{escape_controls, print_to_stderr, print_to_stdout};
 use crate::target::Target;
 use crate::time;
 use crate::time::Zone;
@@ -90,21 +92,22 @@ pub(crate) struct Show {
     target: Target,
 }
 
-fn parse_status(text: &str) -> anyhow::Result<DeleteStatus> {
+fn parse_status(text: &str) -> anyhow::Result<DeleteRequestStatus> {
     serde_json::from_str(text).context("cannot read the server's response")
 }
 
 /// Returns the server's explanation of which profiles a delete request could not remove. Servers of release 0.2.0 put this explanation only
 /// into the text field `kept` of the request's final report.
-fn kept_profiles(status: &DeleteStatus) -> Option<&str> {
+fn kept_profiles(status: &DeleteRequestStatus) -> Option<&str> {
     let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
     status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
 }
 
 /// Describes the profiles that a delete could not remove, and suggests a command that deletes them.
-fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
+fn explain_kept(status: &DeleteRequestStatus, target: &Target) -> Option<String> {
     let mut text = format!("not everything is deleted. {}", kept_profiles(status)?);
-    if let Some(WholeHours { selector, start, end }) = status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
+    if let Some(DeleteRequestForHourlySums { selector, start, end }) =
+        status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
     {
         // The suggested command names its server and tenant, so that it cannot delete data elsewhere by accident.
         let from = start.to_string();
@@ -129,24 +132,24 @@ fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
     Some(text)
 }
 
-/// Returns [`ExitError::Kept`] if the delete left profiles behind, or if a restore has undone it.
-fn ensure_nothing_kept(status: &DeleteStatus, target: &Target) -> anyhow::Result<()> {
+/// Returns [`ErrorWithExitCode::Kept`] if the delete left profiles behind, or if a restore has undone it.
+fn ensure_nothing_kept(status: &DeleteRequestStatus, target: &Target) -> anyhow::Result<()> {
     if let Some(at_ms) = status.undone_at_ms {
         let text =
             format!("the receipt no longer holds: a restore brought the profiles back at {} UTC", show_time(at_ms));
-        return Err(ExitError::Kept(text).into());
+        return Err(ErrorWithExitCode::Kept(text).into());
     }
-    explain_kept(status, target).map_or(Ok(()), |text| Err(ExitError::Kept(text).into()))
+    explain_kept(status, target).map_or(Ok(()), |text| Err(ErrorWithExitCode::Kept(text).into()))
 }
 
 impl Delete {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         match self {
             Self::Create(create) => create.run().await,
-            Self::List(list) => print(&table(&list.target.client()?.get_text("api/v1/delete").await?)?),
+            Self::List(list) => print_to_stdout(&table(&list.target.client()?.get_text("api/v1/delete").await?)?),
             Self::Show(show) => {
                 let text = show.target.client()?.get_text(&format!("api/v1/delete/{}", show.id)).await?;
-                print(&pretty(&text)?)?;
+                print_to_stdout(&pretty(&text)?)?;
                 ensure_nothing_kept(&parse_status(&text)?, &show.target)
             }
         }
@@ -157,7 +160,7 @@ impl Create {
     async fn run(self) -> anyhow::Result<()> {
         let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
         let ms = |text: Option<&String>| {
-            text.map(|text| time::parse_time_ms(text, now_ms)).transpose().map_err(ExitError::usage_error)
+            text.map(|text| time::parse_time_ms(text, now_ms)).transpose().map_err(ErrorWithExitCode::usage_error)
         };
         let selector = self.which.selector(self.query.as_deref().unwrap_or("{}"))?;
         let start = ms(self.from.as_ref())?;
@@ -169,7 +172,7 @@ impl Create {
         let profile_type =
             if self.profile_type.is_some() { queries.resolve_single_profile_type().await? } else { None };
         if self.profile_type.is_some() && profile_type.is_none() {
-            bail!(ExitError::Empty(explain_empty(&queries).await));
+            bail!(ErrorWithExitCode::Empty(explain_empty(&queries).await));
         }
         if !self.yes {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
@@ -186,12 +189,12 @@ impl Create {
                 );
             }
         }
-        let body = json!(DeleteBody { selector, profile_type, start, end });
+        let body = json!(DeleteProfilesRequestBody { selector, profile_type, start, end });
         let mut answer = client.post_json("api/v1/delete", body.to_string()).await?;
         if self.wait {
             answer = wait_until_done(&client, &self.target, &answer).await?;
         }
-        print(&pretty(&answer)?)?;
+        print_to_stdout(&pretty(&answer)?)?;
         if self.wait { ensure_nothing_kept(&parse_status(&answer)?, &self.target) } else { Ok(()) }
     }
 }
@@ -244,15 +247,15 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
 }
 
 /// Returns the name of a delete's state and a description for the user.
-fn describe_state(state: DeleteState) -> [&'static str; 2] {
+fn describe_state(state: DeleteRequestState) -> [&'static str; 2] {
     match state {
-        DeleteState::Accepted => ["accepted", "waiting for every ingester to write its recent profiles"],
-        DeleteState::Rewriting => ["rewriting", "rewriting the blocks without the deleted profiles"],
-        DeleteState::Purging => [
+        DeleteRequestState::Accepted => ["accepted", "waiting for every ingester to write its recent profiles"],
+        DeleteRequestState::Rewriting => ["rewriting", "rewriting the blocks without the deleted profiles"],
+        DeleteRequestState::Purging => [
             "purging",
             "queries no longer find the deleted profiles; their bytes are deleted after catalog.delete-delay (2 h by default)",
         ],
-        DeleteState::Done => ["done", "reading the receipt"],
+        DeleteRequestState::Done => ["done", "reading the receipt"],
     }
 }
 
@@ -268,11 +271,12 @@ async fn preview(queries: &QueryClient, has_start: bool) -> String {
         format!("up to {until} {name}")
     };
     let counted = async {
-        let series = queries.series().await?;
+        let series = queries.fetch_series_labels().await?;
         let mut profiles = 0;
         for profile_type in types(&series) {
-            let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.base_readings_request() };
-            profiles += queries.fetch_report(&request).await?.total.profiles;
+            let request =
+                CostReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
+            profiles += queries.fetch_cost_report(&request).await?.total.profiles;
         }
         anyhow::Ok(format!("{profiles} profiles in {}", describe_series(&series)))
     };
@@ -324,7 +328,7 @@ fn pretty(text: &str) -> anyhow::Result<String> {
 }
 
 fn table(text: &str) -> anyhow::Result<String> {
-    let DeleteList { deletes } = serde_json::from_str(text).context("cannot read the server's response")?;
+    let DeleteRequestList { deletes } = serde_json::from_str(text).context("cannot read the server's response")?;
     let mut table = format!("{:<26}  {:<9}  {:<19}  SELECTOR\n", "DELETE", "STATE", "REQUESTED");
     for row in deletes {
         let kept = match kept_profiles(&row) {
@@ -332,7 +336,7 @@ fn table(text: &str) -> anyhow::Result<String> {
             Some(_) => "  (profiles were kept)",
             None => "",
         };
-        let DeleteStatus { id, selector, requested_at_ms, .. } = &row;
+        let DeleteRequestStatus { id, selector, requested_at_ms, .. } = &row;
         let state = describe_state(row.state)[0];
         writeln!(table, "{id}  {state:<9}  {:<19}  {selector}{kept}", show_time(*requested_at_ms))?;
     }

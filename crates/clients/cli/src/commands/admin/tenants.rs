@@ -9,14 +9,14 @@ use clap::{Args, Subcommand};
 use flamelake_config::format_duration;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_wire::admin::{Tenant, TenantPatch, TenantState};
+use flamelake_wire::admin::{TenantDetails, TenantPatch, TenantState};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::api::{Api, ApiArgs};
-use crate::exit::ExitError;
-use crate::output::rows::Format;
-use crate::output::terminal::{print, print_to_stderr};
+use crate::exit::ErrorWithExitCode;
+use crate::output::rows::CliOutputFormat;
+use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::time;
 
 const COLUMNS: [&str; 9] = [
@@ -121,7 +121,7 @@ impl Tenants {
             Some(Command::Suspend(it)) => api.call(Method::POST, &["tenants", &it.name, "suspend"], &[], None).await?,
             Some(Command::Resume(it)) => {
                 let tenant = api.call(Method::POST, &["tenants", &it.name, "resume"], &[], None).await?;
-                if Tenant::deserialize(&tenant)?.row.state == TenantState::Suspended {
+                if TenantDetails::deserialize(&tenant)?.row.state == TenantState::Suspended {
                     print_to_stderr(
                         "the removal is undone, and the tenant is still suspended: resume it again to end that",
                     );
@@ -140,8 +140,8 @@ impl Tenants {
         for (details, columns) in
             [(&limits.cloned().collect(), &["name", "source", "value"][..]), (&tenant["removal"], &receipt)]
         {
-            if self.api.output == Format::Table && ![Value::Null, json!([])].contains(details) {
-                print("\n")?;
+            if self.api.output == CliOutputFormat::Table && ![Value::Null, json!([])].contains(details) {
+                print_to_stdout("\n")?;
                 self.api.print(details, columns)?;
             }
         }
@@ -155,7 +155,7 @@ impl Settings {
         for pair in &self.limits {
             let (name, value) = pair
                 .split_once('=')
-                .ok_or_else(|| ExitError::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
+                .ok_or_else(|| ErrorWithExitCode::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
             limits.insert(name.trim().to_owned(), value.trim().into());
         }
         Ok(json!(TenantPatch { title: self.title.clone(), limits }))
@@ -167,14 +167,15 @@ impl Remove {
     async fn check_grace(&self, api: &Api, grace: Duration) -> anyhow::Result<()> {
         let erases = format!("this erases all data of {} after {}", self.name, format_duration(grace));
         if grace < UNCONFIRMED_GRACE_MIN {
-            bail!(ExitError::Usage(format!(
+            bail!(ErrorWithExitCode::Usage(format!(
                 "{erases}, permanently: repeat the command with --yes to confirm this short grace period"
             )));
         }
-        let Tenant { row, grace_left_ms, .. } = Tenant::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
+        let TenantDetails { row, grace_left_ms, .. } =
+            TenantDetails::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
         let grace_ms = Some(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
         if let Some(earlier) = row.removal.filter(|earlier| earlier.grace_ms != grace_ms && grace_ms < grace_left_ms) {
-            bail!(ExitError::Usage(format!(
+            bail!(ErrorWithExitCode::Usage(format!(
                 "{erases}, but an earlier removal keeps it until {}: repeat the command with --yes to erase the tenant's data sooner",
                 time::format_utc(earlier.erase_at_ms)
             )));
@@ -189,7 +190,7 @@ impl Remove {
             self.check_grace(api, grace).await?;
         }
         let mut tenant = api.call(Method::DELETE, &path, &[("grace", grace.as_deref())], None).await?;
-        let row = Tenant::deserialize(&tenant)?.row;
+        let row = TenantDetails::deserialize(&tenant)?.row;
         if let Some(removal) =
             row.removal.filter(|_| row.state == TenantState::Removing && self.grace != Some(Duration::ZERO))
         {
@@ -200,8 +201,8 @@ impl Remove {
         }
         let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
         let mut failures = 0;
-        while self.wait && Tenant::deserialize(&tenant)?.row.state != TenantState::Removed {
-            Tenant::deserialize(&tenant)?
+        while self.wait && TenantDetails::deserialize(&tenant)?.row.state != TenantState::Removed {
+            TenantDetails::deserialize(&tenant)?
                 .row
                 .removal
                 .context("the tenant was not removed: another operator has undone the removal")?;

@@ -7,13 +7,13 @@ use axum::http::Method;
 use clap::{Args, Subcommand};
 use flamelake_auth::hash_token;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_wire::admin::TokenRequest;
+use flamelake_wire::admin::CreateTokenRequest;
 use serde_json::json;
 
 use super::api::ApiArgs;
-use crate::exit::ExitError;
-use crate::output::rows::Format;
-use crate::output::terminal::print;
+use crate::exit::ErrorWithExitCode;
+use crate::output::rows::CliOutputFormat;
+use crate::output::terminal::print_to_stdout;
 use crate::target::token_or_file;
 use crate::time;
 
@@ -84,8 +84,8 @@ impl Tokens {
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
                 match answer["token"].as_str() {
-                    _ if self.api.output == Format::Json || create.from_file.is_some() => answer,
-                    Some(token) => return print(&format!("{token}\n")),
+                    _ if self.api.output == CliOutputFormat::Json || create.from_file.is_some() => answer,
+                    Some(token) => return print_to_stdout(&format!("{token}\n")),
                     // Fail instead of printing nothing, so that a script does not use the empty output as a token.
                     None => bail!(
                         "the token {} exists already, and its secret was shown only when it was created: choose another name",
@@ -106,16 +106,21 @@ impl Create {
                 .map(|span| now_ms.saturating_add(span.as_millis() as i64))
                 .or_else(|_| time::parse_time_ms(text, now_ms))
         };
-        let expires_at_ms = self.expires.as_deref().map(parse).transpose().map_err(ExitError::usage_error)?;
+        let expires_at_ms = self.expires.as_deref().map(parse).transpose().map_err(ErrorWithExitCode::usage_error)?;
         let secret = token_or_file(None, self.from_file.as_deref(), "--from-file")?;
         let secret = secret.as_ref().map(|secret| secret.expose().trim());
         if secret.is_some_and(|text| text.len() < SECRET_BYTES_MIN || !text.bytes().all(|byte| byte.is_ascii_graphic()))
         {
-            bail!(ExitError::Usage(format!(
+            bail!(ErrorWithExitCode::Usage(format!(
                 "the token in --from-file is invalid: the file needs one line of at least {SECRET_BYTES_MIN} ASCII characters without spaces"
             )));
         }
         let sha256 = secret.map(|text| hash_token(text.as_bytes()));
-        Ok(json!(TokenRequest { tenants: self.tenants.clone(), rights: self.rights.clone(), expires_at_ms, sha256 }))
+        Ok(json!(CreateTokenRequest {
+            tenants: self.tenants.clone(),
+            rights: self.rights.clone(),
+            expires_at_ms,
+            sha256
+        }))
     }
 }

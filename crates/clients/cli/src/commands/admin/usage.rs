@@ -7,7 +7,7 @@ use futures::stream::{self, StreamExt as _};
 use serde_json::Value;
 
 use super::api::{Api, ApiArgs};
-use crate::output::rows::Format;
+use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::print_to_stderr;
 
 const FIGURES: [&str; 12] = [
@@ -68,7 +68,7 @@ impl Usage {
                 .into();
             row["month"] = month.clone();
         }
-        if report["rows"].as_array().is_some_and(Vec::is_empty) && self.api.output == Format::Table {
+        if report["rows"].as_array().is_some_and(Vec::is_empty) && self.api.output == CliOutputFormat::Table {
             print_to_stderr(&format!("no usage is recorded for {}", month.as_str().unwrap_or_default()));
         }
         let keys = [

@@ -93,7 +93,7 @@ impl Case {
             Ok(pushed) => self.prober.read(&pushed, Age::New).await,
             Err(fault) => Err(fault),
         };
-        let text = encode(&self.registry).unwrap();
+        let text = encode_metrics_as_text(&self.registry).unwrap();
         let counted =
             text.lines().filter(|line| line.starts_with("flamelake_canary_profiles_total") && !line.ends_with(" 0"));
         (outcome.map_err(|fault| fault.to_string()), counted.map(str::to_owned).collect())

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use flamelake_model::dwz::{DwzSupplementLink, attach_supplement, supplement_id};
+use flamelake_model::dwz::{DwzSupplementLink, append_dwz_supplement_file, dwz_supplement_file_id};
 use object::{Object as _, ObjectSection as _};
 
 use super::{Candidate, Content};
@@ -44,7 +44,7 @@ pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     };
     let mut places = list_places(file, &link).into_iter().chain(parts.iter().map(|part| part.to_path_buf()));
     match places.find_map(|place| read_supplement(&place, &link)) {
-        Some(supplement) => attach_supplement(&mut bytes, &supplement),
+        Some(supplement) => append_dwz_supplement_file(&mut bytes, &supplement),
         None => print_to_stderr(&format!(
             "warning: {}: inlined functions will be missing, because dwz has moved their names to {}, which was not found. To get \
              them, delete this upload, and repeat it with that file as a further argument",
@@ -69,6 +69,6 @@ fn read_supplement(place: &Path, link: &DwzSupplementLink) -> Option<Vec<u8>> {
     let bytes = place.is_file().then(|| std::fs::read(place))?.ok()?;
     let elf = object::File::parse(&*bytes).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
-    let id = supplement_id(debug_sup, elf.build_id().ok().flatten())?;
+    let id = dwz_supplement_file_id(debug_sup, elf.build_id().ok().flatten())?;
     (id == link.id).then_some(bytes)
 }

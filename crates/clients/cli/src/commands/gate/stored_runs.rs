@@ -4,22 +4,22 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use flamelake_analysis::compare::{ApplicationFunctions, Explanation};
+use flamelake_analysis::compare::{ApplicationFunctions, CostGrowthExplanation};
 use flamelake_analysis::gate::{
-    BenchmarkCheckReport, BenchmarkCheckSetup, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
+    BenchmarkCheckReport, BenchmarkCheckSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
     list_benchmarked_module_patterns,
 };
 use flamelake_analysis::kind::group_types_by_measurement;
-use flamelake_analysis::reading::Measure;
-use flamelake_analysis::report::{CallRow, Report};
-use flamelake_client::compare::format_filter_for_comparison;
+use flamelake_analysis::reading::AggregationMethod;
+use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
+use flamelake_client::compare::format_stack_filter_for_comparison;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use crate::commands::push::Push;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::open_queries;
 use crate::target::Target;
 use crate::time::range;
@@ -43,7 +43,7 @@ pub(super) struct StoredRuns<'a> {
 /// The call trees of the old and of the new build for one profile type. There is one tree per run, which is one profile file.
 pub(super) struct Builds {
     pub(super) runs: [Vec<BenchmarkRun>; 2],
-    pub(super) setup: BenchmarkCheckSetup,
+    pub(super) setup: BenchmarkCheckSettings,
     skipped: Vec<SkippedBenchmark>,
 }
 
@@ -75,7 +75,7 @@ impl<'a> StoredRuns<'a> {
                 .with_context(|| format!("cannot read the profiles of the {build} build from {}", folder.display()))?;
             ensure!(
                 !sent.runs.is_empty(),
-                ExitError::Usage(format!("{} has no profiles in a known format", folder.display()))
+                ErrorWithExitCode::Usage(format!("{} has no profiles in a known format", folder.display()))
             );
             paths.extend(sent.runs.iter().map(|path| to_relative(path, folder)));
             let names = sent.skipped.iter().map(|path| to_relative(path, folder));
@@ -91,7 +91,7 @@ impl<'a> StoredRuns<'a> {
     /// Returns the name of the measurement to compare, such as `cpu`. It is not a full profile type ID, because the two builds may store
     /// the same measurement under different IDs.
     pub(super) async fn choose_profile_type(&self) -> anyhow::Result<String> {
-        let kind = group_types_by_measurement(&self.queries.resolve_profile_types().await?)
+        let kind = group_types_by_measurement(&self.queries.resolve_wanted_profile_types().await?)
             .pop()
             .context("cannot compare the builds: their profile files have no samples")?;
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
@@ -100,7 +100,7 @@ impl<'a> StoredRuns<'a> {
     /// Reads the call tree of every profile file from the temporary server, for the old and the new build. `bound` is the cost increase
     /// that `--fail-over` allows.
     pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
-        let mut setup = BenchmarkCheckSetup { bound, ..BenchmarkCheckSetup::default() };
+        let mut setup = BenchmarkCheckSettings { bound, ..BenchmarkCheckSettings::default() };
         let mut skipped = self.skipped.clone();
         let mut builds: [Vec<BenchmarkRun>; 2] = Default::default();
         // For each build, the indexes in `self.paths` of the profile files that are compared. Skipped files are not listed.
@@ -124,7 +124,7 @@ impl<'a> StoredRuns<'a> {
                 );
                 setup.unit.clone_from(&report.unit);
                 setup.profile_type.clone_from(id);
-                setup.is_state = report.total.measure == Measure::Average;
+                setup.is_state = report.total.measure == AggregationMethod::Average;
                 let whole = to_tree(&report.callees);
                 builds[side].push(BenchmarkRun { path: path.clone(), filtered: whole.clone(), whole });
                 numbers[side].push(number);
@@ -136,7 +136,7 @@ impl<'a> StoredRuns<'a> {
         let mut terms = Vec::from_iter(
             list_benchmarked_module_patterns(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
         );
-        terms.push(format_filter_for_comparison(filter));
+        terms.push(format_stack_filter_for_comparison(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
         setup.own_code = self.read_own_code(profile_type, &with_tested_modules).await?;
         for side in [0, 1] {
@@ -155,25 +155,31 @@ impl<'a> StoredRuns<'a> {
     }
 
     async fn read_own_code(&self, profile_type: &str, filter: &StackFilter) -> anyhow::Result<ApplicationFunctions> {
-        let request = ReadingsRequest {
-            include: vec![Part::Functions],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Functions],
             limit: Some(TABLE_ROWS_MAX),
             stacks: StackFilter { is_own_only: true, ..filter.clone() }.to_string(),
-            ..ReadingsRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
+            ..CostReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        let report = self.queries.client().fetch_readings(&request).await?;
+        let report = self.queries.client().fetch_cost_report(&request).await?;
         Ok(ApplicationFunctions::from_names(report.functions.iter().map(|row| row.function.as_str())))
     }
 
-    async fn read_run(&self, profile_type: &str, side: usize, number: usize, stacks: &str) -> anyhow::Result<Report> {
+    async fn read_run(
+        &self,
+        profile_type: &str,
+        side: usize,
+        number: usize,
+        stacks: &str,
+    ) -> anyhow::Result<AggregatedProfileReport> {
         let selector = format!(r#"{{build="{}",run="{number}"}}"#, BUILDS[side]);
-        let request = ReadingsRequest {
-            include: vec![Part::Callees],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Callees],
             nodes_max: Some(NODES_MAX),
             stacks: stacks.to_owned(),
-            ..ReadingsRequest::new(profile_type, &selector, self.queries.range)
+            ..CostReportRequest::new(profile_type, &selector, self.queries.range)
         };
-        Ok(self.queries.client().fetch_readings(&request).await?)
+        Ok(self.queries.client().fetch_cost_report(&request).await?)
     }
 
     /// Looks up the source file and line of `function` in the new build, and stores them in `explanation`.
@@ -181,15 +187,15 @@ impl<'a> StoredRuns<'a> {
         &self,
         profile_type: &str,
         function: &str,
-        explanation: &mut Explanation,
+        explanation: &mut CostGrowthExplanation,
     ) -> anyhow::Result<()> {
-        let request = ReadingsRequest {
-            include: vec![Part::Lines],
+        let request = CostReportRequest {
+            include: vec![OptionalReportPart::Lines],
             functions: vec![function.to_owned()],
             stacks: StackFilter::parse(&explanation.build_callee_stack_filter())?.to_string(),
-            ..ReadingsRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
+            ..CostReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        explanation.choose_source_line(&self.queries.client().fetch_readings(&request).await?.lines);
+        explanation.choose_source_line(&self.queries.client().fetch_cost_report(&request).await?.lines);
         Ok(())
     }
 }
@@ -200,7 +206,7 @@ fn to_relative(path: &Path, folder: &Path) -> String {
 }
 
 /// Builds a call tree from rows in depth-first order. The first row is the root.
-fn to_tree(rows: &[CallRow]) -> Tree {
+fn to_tree(rows: &[CallerOrCalleeRow]) -> Tree {
     let mut path = vec![ROOT_NODE];
     let nodes = (1..).zip(rows.iter().skip(1)).map(|(id, row)| {
         path.truncate(row.depth);

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flamelake_analysis::reading::{Measure, Reading, rate_unit_and_factor};
-use flamelake_analysis::report::Report;
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_and_factor};
+use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     SelectMergeProfileRequest, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
 };
 use flamelake_api::types::v1::{ExemplarType, Labels, Point, TimeSeriesAggregationType};
 use flamelake_client::query::QUERIER_SERVICE;
-use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use flamelake_client::{Client, retry_transient};
 use flamelake_model::{ProfileType, is_snapshot_type};
 use prost::Message;
@@ -97,7 +97,7 @@ impl Source {
     /// Whether the source server has Flamelake's route `/api/v1/readings`, which reports the durations of profiles and counts empty ones.
     /// Any error gives false, because other servers respond to unknown routes in many ways.
     pub(super) async fn has_readings(&self, unit: &Unit, end: i64) -> bool {
-        let request = ReadingsRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
+        let request = CostReportRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
         self.readings(&request).await.is_ok()
     }
 
@@ -109,8 +109,9 @@ impl Source {
         range: [i64; 2],
         step_ms: i64,
     ) -> anyhow::Result<BTreeSet<i64>> {
-        let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
-        let request = ReadingsRequest { step_ms: Some(step_ms), include: vec![Part::Series], ..request };
+        let request = CostReportRequest::new(&process.profile_type, &process.selector(), range);
+        let request =
+            CostReportRequest { step_ms: Some(step_ms), include: vec![OptionalReportPart::Series], ..request };
         let report = self.readings(&request).await?;
         // Find the time steps that may have had a push. For a step without a push, the server repeats the previous value. So keep a step
         // only if its value is 0 or differs from the previous value.
@@ -126,17 +127,17 @@ impl Source {
     /// duration. With that duration, the merged profile shows the same cost per second as on the source server. That server must [have
     /// `/api/v1/readings`](Self::has_readings).
     pub(super) async fn measure(&self, process: &Unit, range: [i64; 2]) -> anyhow::Result<MeasuredStep> {
-        let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
+        let request = CostReportRequest::new(&process.profile_type, &process.selector(), range);
         let report = self.readings(&request).await?;
-        let Reading { first_ms, profiles, measure, .. } = report.total;
+        let AggregatedProfileValue { first_ms, profiles, measure, .. } = report.total;
         let duration_ns = (seconds(&report.total, &ProfileType::parse(&process.profile_type)?) * 1e9).round() as i64;
         let pushes = StepPushes { time_ms: first_ms.clamp(range[0], range[1]), duration_ns, profiles };
-        Ok(MeasuredStep { pushes, is_state: measure == Measure::Average })
+        Ok(MeasuredStep { pushes, is_state: measure == AggregationMethod::Average })
     }
 
-    async fn readings(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
+    async fn readings(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
         let _slot = self.slots.acquire().await?;
-        Ok(retry_transient(async || self.client.fetch_readings(request).await).await?)
+        Ok(retry_transient(async || self.client.fetch_cost_report(request).await).await?)
     }
 
     async fn points(&self, request: &SelectSeriesRequest) -> anyhow::Result<Vec<Point>> {
@@ -160,13 +161,13 @@ pub(super) async fn has_step(server: &Client, unit: &Unit, at: i64, step_ms: i64
 
 /// Returns the total duration, in seconds, of the profiles from which the cost `reading` was computed. Returns 0 if the profiles state no
 /// duration.
-fn seconds(reading: &Reading, kind: &ProfileType) -> f64 {
+fn seconds(reading: &AggregatedProfileValue, kind: &ProfileType) -> f64 {
     match reading.measure {
-        Measure::Sum => 0.0,
-        Measure::Rate if reading.sum > 0 && reading.value > 0.0 => {
+        AggregationMethod::Sum => 0.0,
+        AggregationMethod::Rate if reading.sum > 0 && reading.value > 0.0 => {
             reading.sum as f64 * rate_unit_and_factor(kind).1 / reading.value
         }
-        Measure::Rate | Measure::Average => reading.seconds,
+        AggregationMethod::Rate | AggregationMethod::Average => reading.seconds,
     }
 }
 
@@ -201,5 +202,5 @@ async fn call<Answer: Message + Default>(
     request: &impl Message,
 ) -> anyhow::Result<Answer> {
     let method = format!("{QUERIER_SERVICE}/{method}");
-    Ok(retry_transient(async || server.call(&method, request).await).await?)
+    Ok(retry_transient(async || server.call_connect_method(&method, request).await).await?)
 }

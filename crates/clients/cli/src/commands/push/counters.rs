@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     fn heap(samples: &[(&str, [i64; 4])]) -> Profile {
-        let builder = samples.iter().fold(ProfileBuilder::heap(), |all, (stack, values)| all.stack(stack, values));
+        let builder = samples.iter().fold(ProfileBuilder::heap(), |all, (stack, values)| all.add_sample(stack, values));
         Profile::decode(&builder.duration_ns(0).encode_uncompressed()[..]).unwrap()
     }
 

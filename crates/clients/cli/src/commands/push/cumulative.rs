@@ -157,7 +157,12 @@ mod tests {
 
     fn mutex(&(pod, time, [a, b]): &File) -> (SeriesKey, Profile) {
         let builder = ProfileBuilder::new(&[("contentions", "count"), ("delay", "nanoseconds")]);
-        let bytes = builder.time_ns(time).duration_ns(0).stack("a", &[1, a]).stack("b", &[1, b]).encode_uncompressed();
+        let bytes = builder
+            .time_ns(time)
+            .duration_ns(0)
+            .add_sample("a", &[1, a])
+            .add_sample("b", &[1, b])
+            .encode_uncompressed();
         (SeriesKey::from([("pod".to_owned(), pod.to_owned())]), Profile::decode(&bytes[..]).unwrap())
     }
 

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use flamelake_client::{CallError, Client};
-use flamelake_formats::{Format, is_compressed, is_profile_type_suffix, quote_label_value};
+use flamelake_formats::{ProfileFileFormat, is_compressed, is_profile_type_suffix, quote_label_value};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::pushes::IngestResponse;
 use flate2::Compression;
@@ -56,12 +56,14 @@ struct PartialSuccess {
 }
 
 /// Prepares the POST request for a file. `file` has its original bytes, and `plain` its decompressed bytes.
-pub(super) fn post(push: &Push, format: Format, file: &Bytes, plain: Bytes) -> anyhow::Result<Post> {
+pub(super) fn post(push: &Push, format: ProfileFileFormat, file: &Bytes, plain: Bytes) -> anyhow::Result<Post> {
     let (path, content_type, answer) = match format {
         // An OTLP file contains its own labels and times, and goes to the OTLP route. If the user overrides them with flags, the file goes
         // to `/ingest` like the other formats.
-        Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", ResponseFormat::Protobuf),
-        Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json),
+        CliOutputFormat::Otlp if is_plain(push) => {
+            (OTLP_PATH.to_owned(), "application/x-protobuf", ResponseFormat::Protobuf)
+        }
+        CliOutputFormat::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json),
         _ => (ingest_path(push, format)?, "application/octet-stream", ResponseFormat::Ingest),
     };
     let body = match plain.len() {
@@ -82,7 +84,7 @@ fn is_plain(push: &Push) -> bool {
 }
 
 /// Builds the path and query string for `/ingest`. The parameter `name` has the form `service.kind{label=value,…}`.
-fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
+fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String> {
     let service = push.label("service_name").unwrap_or("unknown_service");
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
@@ -90,7 +92,9 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     // For these formats, the server reads a suffix such as `.cpu` as the kind of profile. It would therefore misread a service that is
     // named `shop.cpu`.
     let is_misleading =
-        matches!(format, Format::Speedscope | Format::Pstats | Format::Callgrind) && kind.is_none() && ends_in_kind();
+        matches!(format, CliOutputFormat::Speedscope | CliOutputFormat::Pstats | CliOutputFormat::Callgrind)
+            && kind.is_none()
+            && ends_in_kind();
     // The application name in the `name` parameter allows fewer characters than a label value. If the service name cannot be used there,
     // send the placeholder `push`. The label `service_name` still names the service.
     let is_name = service.chars().all(is_app) && !is_misleading;
@@ -126,11 +130,13 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
 
 /// Returns the profile kind for the `name` parameter of `/ingest`. Formats that hold only stacks do not state a kind,
 /// so they default to CPU time. A speedscope file states its unit, from which the server derives the default.
-pub(super) fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
+pub(super) fn kind(push: &Push, format: ProfileFileFormat) -> anyhow::Result<Option<&str>> {
     let given = push.kind.as_deref();
     let kind = match format {
-        Format::Folded | Format::Lines | Format::Tree | Format::Trie => given.or(Some("cpu")),
-        Format::Speedscope | Format::Pstats | Format::Callgrind => given,
+        CliOutputFormat::Folded | CliOutputFormat::Lines | CliOutputFormat::Tree | CliOutputFormat::Trie => {
+            given.or(Some("cpu"))
+        }
+        CliOutputFormat::Speedscope | CliOutputFormat::Pstats | CliOutputFormat::Callgrind => given,
         _ => None,
     };
     if let Some(unknown) = kind.filter(|kind| !is_profile_type_suffix(kind)) {
@@ -200,7 +206,7 @@ mod tests {
     use crate::pprof_endpoint::Credentials;
     use crate::target::Target;
 
-    fn path(labels: &[(&str, &str)], format: Format) -> Result<String, String> {
+    fn path(labels: &[(&str, &str)], format: ProfileFileFormat) -> Result<String, String> {
         let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let push = Push {
             files: Vec::new(),
@@ -221,14 +227,14 @@ mod tests {
     #[test]
     fn what_a_format_does_not_say_stands_in_the_query() {
         for (labels, format, wanted) in [
-            (&[("service_name", "a")][..], Format::Folded, "a.wall{service_name=a}&format=folded"),
-            (&[("service_name", "a"), ("k", "v w")], Format::Jfr, "a{service_name=a,k=v+w}&format=jfr"),
-            (&[("service_name", "ö")], Format::Trie, "push.wall{service_name=ö}&format=trie"),
-            (&[], Format::Speedscope, "unknown_service.wall{}&format=speedscope"),
-            (&[("service_name", "a")], Format::Otlp, "a{service_name=a}&format=otlp"),
+            (&[("service_name", "a")][..], CliOutputFormat::Folded, "a.wall{service_name=a}&format=folded"),
+            (&[("service_name", "a"), ("k", "v w")], CliOutputFormat::Jfr, "a{service_name=a,k=v+w}&format=jfr"),
+            (&[("service_name", "ö")], CliOutputFormat::Trie, "push.wall{service_name=ö}&format=trie"),
+            (&[], CliOutputFormat::Speedscope, "unknown_service.wall{}&format=speedscope"),
+            (&[("service_name", "a")], CliOutputFormat::Otlp, "a{service_name=a}&format=otlp"),
             (
                 &[("k", "b,c}"), ("l", " "), ("m", r#""\""#)],
-                Format::Jfr,
+                CliOutputFormat::Jfr,
                 r#"unknown_service{k="b,c}",l=" ",m="\"\\\""}&format=jfr"#,
             ),
         ] {
@@ -247,11 +253,11 @@ mod tests {
     #[test]
     fn a_speedscope_file_says_itself_what_it_measures() {
         for (service, format, wanted) in [
-            ("a", Format::Speedscope, "a{"),
-            ("a.cpu", Format::Speedscope, "push{"),
-            ("a.b", Format::Speedscope, "a.b{"),
-            ("a", Format::Folded, "a.cpu{"),
-            ("a.wall", Format::Folded, "a.wall.cpu{"),
+            ("a", CliOutputFormat::Speedscope, "a{"),
+            ("a.cpu", CliOutputFormat::Speedscope, "push{"),
+            ("a.b", CliOutputFormat::Speedscope, "a.b{"),
+            ("a", CliOutputFormat::Folded, "a.cpu{"),
+            ("a.wall", CliOutputFormat::Folded, "a.wall.cpu{"),
         ] {
             let push = Push::for_current_profile(Path::new("x"), service, Target::default());
             let post = post(&push, format, &Bytes::new(), Bytes::new()).unwrap();
@@ -262,7 +268,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_said_is_refused() {
-        let told = path(&[("__name__", "x")], Format::Jfr).unwrap_err();
+        let told = path(&[("__name__", "x")], CliOutputFormat::Jfr).unwrap_err();
         assert_eq!(told, "the label __name__ is only for pprof files: use --kind to specify what a jfr file measures");
     }
 
@@ -270,9 +276,9 @@ mod tests {
     fn an_unknown_kind_is_no_cpu_time() {
         let push =
             Push { kind: Some("heap".to_owned()), ..Push::for_current_profile(Path::new("x"), "a", Target::default()) };
-        let error = post(&push, Format::Folded, &Bytes::new(), Bytes::new()).unwrap_err().to_string();
+        let error = post(&push, CliOutputFormat::Folded, &Bytes::new(), Bytes::new()).unwrap_err().to_string();
         assert!(error.starts_with("--kind \"heap\" is unknown: folded files measure cpu, wall"), "{error}");
-        assert!(post(&push, Format::Jfr, &Bytes::new(), Bytes::new()).is_ok());
+        assert!(post(&push, CliOutputFormat::Jfr, &Bytes::new(), Bytes::new()).is_ok());
     }
 
     #[test]

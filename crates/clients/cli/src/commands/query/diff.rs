@@ -3,16 +3,16 @@
 //! significant.
 
 use anyhow::{bail, ensure};
-use flamelake_analysis::compare::CompareOptions;
-use flamelake_client::compare::compare;
+use flamelake_analysis::compare::ProfileComparisonOptions;
+use flamelake_client::compare::compare_baseline_with_candidate_on_server;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::TABLE_ROWS_MAX;
 
 use crate::arguments::gate::GateArgs;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, show_notes, summary};
-use crate::output::rows::Format;
+use crate::output::rows::CliOutputFormat;
 use crate::output::share_changes;
 use crate::output::terminal::print_to_stderr;
 use crate::time::show_range;
@@ -28,13 +28,13 @@ pub(super) async fn show(
     rows: Option<usize>,
     gate: &GateArgs,
 ) -> anyhow::Result<()> {
-    let options = CompareOptions {
+    let options = ProfileComparisonOptions {
         limit: TABLE_ROWS_MAX,
         same_load: gate.same_load,
         all_functions: true,
-        ..CompareOptions::default()
+        ..ProfileComparisonOptions::default()
     };
-    let compared = compare(base, queries, &options).await?;
+    let compared = compare_baseline_with_candidate_on_server(base, queries, &options).await?;
     let Some((types, found)) = compared.filter(|(_, found)| found.baseline.profiles + found.candidate.profiles > 0)
     else {
         show_warnings(queries.client());
@@ -53,7 +53,7 @@ pub(super) async fn show(
     };
     let listed = &found.functions[..found.functions.len().min(rows.unwrap_or(usize::MAX))];
     view.print(&share_changes::rows(listed), table)?;
-    if view.format != Format::Table || listed.is_empty() {
+    if view.format != CliOutputFormat::Table || listed.is_empty() {
         print_to_stderr(summary(&found, &view.screen).trim_end());
     }
     show_notes(&found, &view.screen);
@@ -70,7 +70,7 @@ pub(super) async fn show(
     }
     ensure!(
         !(listed.is_empty() && view.fail_if_empty),
-        ExitError::Empty("neither the baseline's nor the candidate's profiles have samples".to_owned())
+        ErrorWithExitCode::Empty("neither the baseline's nor the candidate's profiles have samples".to_owned())
     );
     gate.check(&found)
 }

@@ -5,22 +5,24 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::kind::{is_preferred_duplicate, resolve_profile_types, warn_if_memory_means_allocations};
-use flamelake_analysis::reading::Measure;
+use flamelake_analysis::kind::{
+    is_preferred_over_duplicate_type, resolve_profile_types, warning_if_memory_resolved_to_allocations,
+};
+use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::type_name::{is_cpu_profile_type, is_snapshot_type};
 use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
 use flamelake_client::CallError;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::readings::CostReportRequest;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;
 
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, show_warnings};
-use crate::output::terminal::{Screen, print, print_bytes, print_to_stderr};
+use crate::output::terminal::{Screen, print_bytes, print_to_stderr, print_to_stdout};
 use crate::time::show_range;
 
 /// Padding for output to a pipe. `go tool pprof` first reads eight bytes to check for a perf file, and on a pipe those bytes are then lost.
@@ -28,19 +30,20 @@ use crate::time::show_range;
 const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
-    let types = queries.resolve_profile_types().await?;
-    if let Some(warning) = warn_if_memory_means_allocations(queries.wanted_type.as_deref().unwrap_or_default(), &types)
+    let types = queries.resolve_wanted_profile_types().await?;
+    if let Some(warning) =
+        warning_if_memory_resolved_to_allocations(queries.wanted_type.as_deref().unwrap_or_default(), &types)
     {
         crate::output::terminal::print_to_stderr(warning);
     }
     let profile_type = choose_one(types);
     let mut profile = match &profile_type {
-        Some(profile_type) => queries.pprof(profile_type).await?,
+        Some(profile_type) => queries.fetch_pprof_with_duration(profile_type).await?,
         None => Bytes::new(),
     };
     show_warnings(queries.client());
     let Some(profile_type) = profile_type.filter(|_| !profile.is_empty()) else {
-        bail!(ExitError::Empty(explain_empty(queries).await))
+        bail!(ErrorWithExitCode::Empty(explain_empty(queries).await))
     };
     if let Some(average) = fetch_average(queries, &profile_type).await? {
         profile = scale_to(Profile::decode(profile).context("cannot read the server's profile")?, average);
@@ -59,7 +62,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
     };
     let profile = queries.fetch_merged_pprof(&cpu_type(queries).await?, selector).await?;
     show_warnings(queries.client());
-    ensure!(!profile.is_empty(), ExitError::Empty(explain_empty(queries).await));
+    ensure!(!profile.is_empty(), ErrorWithExitCode::Empty(explain_empty(queries).await));
     let refusal = go_pgo_rejection_reason(&Profile::decode(&profile[..]).context("cannot read the server's profile")?);
     match refusal {
         Some(why) => bail!(why),
@@ -70,7 +73,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
 /// Resolves the profile type, which must be a CPU profile because `go build` accepts no other type.
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     let mut types = match queries.wanted_type {
-        Some(_) => queries.resolve_profile_types().await?,
+        Some(_) => queries.resolve_wanted_profile_types().await?,
         None => queries.profile_types_of_selector().await?,
     };
     if let (Some(_), [given, ..]) = (&queries.wanted_type, &types[..])
@@ -80,7 +83,7 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     }
     types.retain(|profile_type| is_cpu_profile_type(profile_type));
     let Ok(same_kind) = resolve_profile_types("", &types) else {
-        bail!(ExitError::Usage(format!(
+        bail!(ErrorWithExitCode::Usage(format!(
             "there are several types of CPU profiles: specify one with --type:\n  {}",
             types.join("\n  ")
         )))
@@ -94,8 +97,8 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
 /// Chooses one of several profile types that measure the same thing, because the pprof file can hold only one. Prints a note that lists the
 /// omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
-    let best =
-        (0..types.len()).reduce(|best, at| if is_preferred_duplicate(&types[at], &types[best]) { at } else { best })?;
+    let best = (0..types.len())
+        .reduce(|best, at| if is_preferred_over_duplicate_type(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);
     if !types.is_empty() {
         print_to_stderr(&format!(
@@ -112,12 +115,12 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
     if is_cpu_profile_type(profile_type) {
         return Ok(None);
     }
-    let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.base_readings_request() };
+    let request = CostReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
     let lacks_route = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(CallError::Refused { code, .. }) if code == "unimplemented");
-    match queries.fetch_report(&request).await {
-        Ok(report) => Ok((report.total.measure == Measure::Average).then_some(report.total.value)),
+    match queries.fetch_cost_report(&request).await {
+        Ok(report) => Ok((report.total.measure == AggregationMethod::Average).then_some(report.total.value)),
         Err(error) if !lacks_route(&error) => Err(error),
-        Err(_) if is_snapshot_type(profile_type) => queries.series_average(profile_type).await.map(Some),
+        Err(_) if is_snapshot_type(profile_type) => queries.fetch_average_over_range(profile_type).await.map(Some),
         Err(_) => Ok(None),
     }
 }
@@ -142,10 +145,10 @@ fn save(file: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     if file == Path::new("-") {
         ensure!(
             !Screen::for_stdout().is_terminal,
-            ExitError::Usage("a profile is binary and cannot be shown on a terminal: specify a file with -o, or pipe the output into a program".to_owned())
+            ErrorWithExitCode::Usage("a profile is binary and cannot be shown on a terminal: specify a file with -o, or pipe the output into a program".to_owned())
         );
         return print_bytes(bytes);
     }
     std::fs::write(file, bytes).with_context(|| format!("cannot write {}", file.display()))?;
-    print(&format!("wrote {} ({} bytes)\n", file.display(), bytes.len()))
+    print_to_stdout(&format!("wrote {} ({} bytes)\n", file.display(), bytes.len()))
 }

@@ -1,13 +1,13 @@
 //! `flamelake query series`: rates, averages or sums over time.
 
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{Part, ReadingsRequest, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
 use flamelake_config::parse_duration;
 
 use crate::arguments::canonical_label;
-use crate::exit::ExitError;
+use crate::exit::ErrorWithExitCode;
 use crate::hints::explain_missing_label;
-use crate::output::rows::Format;
+use crate::output::rows::CliOutputFormat;
 use crate::output::series::{series, series_rows};
 use crate::output::terminal::print_to_stderr;
 use crate::time::show_range;
@@ -32,21 +32,25 @@ pub(super) async fn show(
     let [start, end] = queries.range;
     // Leave room for the value and the labels.
     let columns = view.screen.size.map_or(BARS, |(columns, _)| columns.saturating_sub(40).max(POINTS_MIN));
-    let step_ms =
-        match step {
-            Some(text) => parse_duration(text)
-                .and_then(|step| i64::try_from(step.as_millis()).ok())
-                .filter(|ms| *ms > 0)
-                .ok_or_else(|| ExitError::usage_error(format!("--step {text:?} is not a duration: write 15s or 1m")))?,
-            None => (end - start).unsigned_abs().div_ceil(columns.min(POINTS) as u64 * 1000).max(1) as i64 * 1000,
-        };
-    let is_table = view.format == Format::Table;
-    let request = ReadingsRequest {
+    let step_ms = match step {
+        Some(text) => {
+            parse_duration(text).and_then(|step| i64::try_from(step.as_millis()).ok()).filter(|ms| *ms > 0).ok_or_else(
+                || ErrorWithExitCode::usage_error(format!("--step {text:?} is not a duration: write 15s or 1m")),
+            )?
+        }
+        None => (end - start).unsigned_abs().div_ceil(columns.min(POINTS) as u64 * 1000).max(1) as i64 * 1000,
+    };
+    let is_table = view.format == CliOutputFormat::Table;
+    let request = CostReportRequest {
         group_by: group_by.clone(),
         step_ms: Some(step_ms),
         limit: Some(limit.unwrap_or(if is_table { GROUPS } else { TABLE_ROWS_MAX })),
-        include: if is_table { vec![Part::Series] } else { vec![Part::Series, Part::Sums] },
-        ..queries.base_readings_request()
+        include: if is_table {
+            vec![OptionalReportPart::Series]
+        } else {
+            vec![OptionalReportPart::Series, OptionalReportPart::Sums]
+        },
+        ..queries.new_cost_report_request()
     };
     let report = view.fetch_report(queries, &request).await?;
     let head = if view.has_heading {

@@ -70,7 +70,10 @@ mod tests {
     fn heap(time_ns: i64, [start, serve]: [i64; 2]) -> Profile {
         let builder = ProfileBuilder::heap().time_ns(time_ns).duration_ns(0);
         Profile::decode(
-            &builder.stack("start", &[1, start, 0, 0]).stack("serve", &[1, serve, 1, 7]).encode_uncompressed()[..],
+            &builder
+                .add_sample("start", &[1, start, 0, 0])
+                .add_sample("serve", &[1, serve, 1, 7])
+                .encode_uncompressed()[..],
         )
         .unwrap()
     }

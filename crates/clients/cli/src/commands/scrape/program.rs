@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use flamelake_api::google::v1::Profile;
 use flamelake_config::format_duration;
-use flamelake_formats::{Format, decompress};
+use flamelake_formats::{ProfileFileFormat, decompress};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use futures::future::join_all;
@@ -21,7 +21,7 @@ use super::kind::Kind;
 use super::outbox::Outbox;
 use super::targets::ScrapeTarget;
 use crate::commands::push::text_counters::convert;
-use crate::output::terminal::{print, print_to_stderr};
+use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::pprof_endpoint::{Endpoint, FetchError, RESPONSE_BYTES_MAX};
 
 /// The time between attempts while a program is down or busy. It is short, so that little is missed after a restart.
@@ -93,7 +93,7 @@ impl<'a> Program<'a> {
             labels.insert(label_name::SERVICE_NAME.to_owned(), endpoint.program_name(&folder).await);
         }
         labels.entry("instance".to_owned()).or_insert_with(|| endpoint.instance());
-        let _ = print(&describe(&labels[label_name::SERVICE_NAME], &endpoint.show(&folder), &first));
+        let _ = print_to_stdout(&describe(&labels[label_name::SERVICE_NAME], &endpoint.show(&folder), &first));
         let is_down = Cell::new(false);
         let down_ns = Cell::new(0);
         let problems = RefCell::default();
@@ -264,8 +264,8 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
     let body = endpoint.fetch(path, seconds, false).await?;
     let damaged = |error: String| FetchError::Failed(format!("the program sent a damaged profile: {error}"));
     let plain = decompress(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
-    let plain = match Format::detect(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
-        Format::Pprof => plain,
+    let plain = match ProfileFileFormat::detect(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
+        CliOutputFormat::Pprof => plain,
         other => match convert(other, &plain, RESPONSE_BYTES_MAX) {
             Some((_, pprof)) => pprof,
             None => {

@@ -1,16 +1,16 @@
 //! Parses the arguments of `flamelake sql`: a statement, the command's own flags, and flags of the server.
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_config::{KeySpec, flag_name, normalise_key};
+use flamelake_config::{ConfigKeySpec, flag_name, normalise_key};
 use flamelake_model::TenantId;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::output::rows::Format;
+use crate::output::rows::CliOutputFormat;
 use crate::time;
 
-/// The parsed arguments, which [`super::USAGE`] describes.
+/// The parsed arguments, which [`super::SQL_COMMAND_HELP`] describes.
 #[derive(Clone, Debug)]
-pub struct Arguments {
+pub struct SqlCommandArguments {
     /// The SQL statement. Without one, the command opens a prompt.
     pub statement: Option<String>,
     /// The tenant whose blocks are read.
@@ -18,7 +18,7 @@ pub struct Arguments {
     /// Whether to print the SQL that defines the views over the stored profiles, instead of running DuckDB.
     pub print: bool,
     /// The output format.
-    pub output: Format,
+    pub output: CliOutputFormat,
     /// Blocks that end before this time are skipped.
     pub from_ms: Option<i64>,
     /// Blocks that start after this time are skipped.
@@ -29,14 +29,14 @@ pub struct Arguments {
     pub flags: Vec<String>,
 }
 
-impl Arguments {
+impl SqlCommandArguments {
     /// Parses the arguments, using `server_key_specs` to recognise which server flags take a value. Returns `None` if the user asked for help.
-    pub fn parse(arguments: &[String], server_key_specs: &[KeySpec]) -> anyhow::Result<Option<Self>> {
+    pub fn parse(arguments: &[String], server_key_specs: &[ConfigKeySpec]) -> anyhow::Result<Option<Self>> {
         let mut all = Self {
             statement: None,
             tenant: TenantId::anonymous(),
             print: false,
-            output: Format::Table,
+            output: CliOutputFormat::Table,
             from_ms: None,
             until_ms: None,
             url: None,
@@ -83,11 +83,11 @@ impl Arguments {
     }
 }
 
-fn output(text: &str) -> anyhow::Result<Format> {
+fn output(text: &str) -> anyhow::Result<CliOutputFormat> {
     match text {
-        "table" => Ok(Format::Table),
-        "json" => Ok(Format::Json),
-        "csv" => Ok(Format::Csv),
+        "table" => Ok(CliOutputFormat::Table),
+        "json" => Ok(CliOutputFormat::Json),
+        "csv" => Ok(CliOutputFormat::Csv),
         other => bail!("--output is {other:?}: use table, json or csv"),
     }
 }
@@ -97,17 +97,17 @@ mod tests {
     use super::*;
 
     /// Describes a configuration key of the server.
-    fn key(key: &'static str, kind: &'static str) -> KeySpec {
+    fn key(key: &'static str, kind: &'static str) -> ConfigKeySpec {
         let aliases = Vec::new();
         let default = String::new();
         let doc = String::new();
         let section = String::new();
-        KeySpec { key, aliases, field: key, kind, default, doc, section, secret: false, structured: false }
+        ConfigKeySpec { key, aliases, field: key, kind, default, doc, section, secret: false, structured: false }
     }
 
-    fn parse(words: &[&str]) -> anyhow::Result<Option<Arguments>> {
+    fn parse(words: &[&str]) -> anyhow::Result<Option<SqlCommandArguments>> {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        Arguments::parse(&words, &[key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")])
+        SqlCommandArguments::parse(&words, &[key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")])
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
         ] {
             let found = parse(words).unwrap().unwrap();
             assert_eq!((found.statement.as_deref(), found.tenant.as_str()), (Some("select 1"), "a"));
-            assert_eq!((found.output, found.print), (Format::Csv, false));
+            assert_eq!((found.output, found.print), (CliOutputFormat::Csv, false));
             assert_eq!(found.flags, ["--storage.filesystem.dir", "/x", "--storage.s3.insecure"]);
         }
     }

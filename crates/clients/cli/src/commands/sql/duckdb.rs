@@ -14,8 +14,8 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::cells;
-use crate::exit::ExitError;
-use crate::output::rows::Format;
+use crate::exit::ErrorWithExitCode;
+use crate::output::rows::CliOutputFormat;
 use crate::state_folder::user_state_folder;
 
 /// The oldest major version that reads integers in the BYTE_STREAM_SPLIT encoding, which blocks use.
@@ -27,16 +27,16 @@ const PYTHON: &str = include_str!("duckdb.py");
 
 /// An installation of DuckDB.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DuckDb {
+pub enum DuckDbInstallation {
     /// The program `duckdb`.
     Shell(PathBuf),
     /// `python3` with the module `duckdb`.
     Python(PathBuf),
 }
 
-impl DuckDb {
+impl DuckDbInstallation {
     /// Finds an installation on `PATH` that is new enough, preferring the shell. The error explains how to install one.
-    pub fn find() -> anyhow::Result<Self> {
+    pub fn find_on_path() -> anyhow::Result<Self> {
         let mut old = Vec::new();
         let shell = version(Command::new("duckdb").arg("--version"));
         let python = || version(Command::new("python3").args(["-c", "import duckdb; print(duckdb.__version__)"]));
@@ -63,14 +63,14 @@ impl DuckDb {
 
     /// Runs the setup script and a statement, and prints the result.
     #[boxed]
-    pub async fn run(&self, setup_sql: &str, statement: &str, output: Format) -> anyhow::Result<()> {
+    pub async fn run_statement(&self, setup_sql: &str, statement: &str, output: CliOutputFormat) -> anyhow::Result<()> {
         let file = write_script(setup_sql)?;
         let mut command = match self {
             Self::Shell(program) => {
                 let format = match output {
-                    Format::Table => "-box",
-                    Format::Json => "-json",
-                    Format::Csv => "-csv",
+                    CliOutputFormat::Table => "-box",
+                    CliOutputFormat::Json => "-json",
+                    CliOutputFormat::Csv => "-csv",
                 };
                 let mut command = Command::new(program);
                 command.arg("-init").arg(file.path()).args([format, "-bail", "-c", statement]);
@@ -78,9 +78,9 @@ impl DuckDb {
             }
             Self::Python(program) => {
                 let format = match output {
-                    Format::Table => "table",
-                    Format::Json => "json",
-                    Format::Csv => "csv",
+                    CliOutputFormat::Table => "table",
+                    CliOutputFormat::Json => "json",
+                    CliOutputFormat::Csv => "csv",
                 };
                 let mut command = Command::new(program);
                 command.args(["-c", PYTHON]).arg(file.path()).args([format, statement]);
@@ -89,9 +89,9 @@ impl DuckDb {
         };
         command.stdin(Stdio::null());
         let ended = match output {
-            Format::Csv => run_with_csv_filter(command).await,
+            CliOutputFormat::Csv => run_with_csv_filter(command).await,
             // Table and JSON output needs no filter, because DuckDB escapes control characters in it.
-            Format::Table | Format::Json => run_to_end(command, CtrlC::EndsCommand).await,
+            CliOutputFormat::Table | CliOutputFormat::Json => run_to_end(command, CtrlC::EndsCommand).await,
         };
         let ended = ended.with_context(|| format!("cannot run {}", self.name()))?;
         // It is not a failure if the reader closes the pipe early, as `| head` does.
@@ -149,7 +149,7 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
         }
     };
     running.kill().await?;
-    bail!(ExitError::Signal(number.as_raw_value().try_into().unwrap_or_default()))
+    bail!(ErrorWithExitCode::Signal(number.as_raw_value().try_into().unwrap_or_default()))
 }
 
 /// Runs a program, and filters its CSV output with [`cells::copy`].

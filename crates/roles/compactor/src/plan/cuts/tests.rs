@@ -30,7 +30,7 @@ impl Store {
         let min_time_ns = first * MINUTE;
         let max_time_ns = last * MINUTE;
         let bytes = rows.len() as u64;
-        let log_ranges = LogRange::merge_touching(log_ranges).into();
+        let log_ranges = LogRange::merge_adjacent_or_overlapping(log_ranges).into();
         self.live.insert(
             ulid,
             (BlockMeta { ulid, level, min_time_ns, max_time_ns, bytes, log_ranges, ..BlockMeta::default() }, rows),
@@ -45,7 +45,7 @@ impl Store {
     fn settle(&mut self, minute: i64) {
         let windows_ns = [120 * MINUTE, DAY * MINUTE];
         let bytes_max = self.rows_max;
-        let limits = PlanLimits {
+        let limits = MergePlanLimits {
             windows_ns,
             grace_ns: 30 * MINUTE,
             blocks_max: 8,

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 
 const HOUR: i64 = 3_600_000_000_000;
-const LIMITS: PlanLimits = PlanLimits {
+const LIMITS: MergePlanLimits = MergePlanLimits {
     windows_ns: [2 * HOUR, 24 * HOUR],
     grace_ns: 0,
     blocks_max: 4,

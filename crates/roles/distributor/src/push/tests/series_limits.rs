@@ -5,7 +5,7 @@ use super::*;
 /// A profile with one sample of value 1 for each of `threads` threads.
 fn threaded(threads: usize) -> Vec<u8> {
     let add = |profile: ProfileBuilder, thread: usize| {
-        profile.sample("main;work", &[1], |sample| {
+        profile.add_sample_with_labels("main;work", &[1], |sample| {
             sample.label("thread.id", &thread.to_string()).label("cpu.logical_number", "3").label("pool", "io");
         })
     };

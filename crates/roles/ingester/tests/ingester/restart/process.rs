@@ -3,18 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LogWatermark};
+use flamelake_api::roles::{
+    AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LastLogPositionInBlocks,
+};
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
 use flamelake_journal::{JournalConfig, LogStore, open_log_store};
-use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selection};
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::execute;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use flamelake_testkit::FrameBuilder;
+use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
 
 /// A process with its own handles on a shared bucket.
@@ -64,7 +66,7 @@ impl Process {
     }
 
     pub(crate) async fn push(&self, number: u64) -> Result<(), StatusError> {
-        let frame = FrameBuilder::cpu("shop")
+        let frame = ProfileFrameBuilder::cpu("shop")
             .folded_stacks(&format!("main;f{number} 1"))
             .id_from_number(u128::from(number) + 1);
         let mut bytes = Vec::new();
@@ -74,15 +76,18 @@ impl Process {
 
     /// Checks the function names and totals in head and blocks, merged as a querier would merge them.
     pub(crate) async fn check(&self, numbers: std::ops::Range<u64>) {
-        let selection = Selection {
+        let selection = ProfileSelectionCriteria {
             profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
         };
         let query = PartialQuery::Tree { selection, filter: SampleFilter::default() };
         let state = self.catalog.load(&tenant()).await.unwrap();
-        let watermarks =
-            state.covered.iter().map(|(log, through)| LogWatermark { log: log.clone(), through: *through }).collect();
+        let watermarks = state
+            .covered
+            .iter()
+            .map(|(log, through)| LastLogPositionInBlocks { log: log.clone(), through: *through })
+            .collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
         let mut answers = vec![self.ingester.query(request).await.unwrap()];

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterAdminApi as _;
-use flamelake_journal::open_older_epochs;
+use flamelake_journal::open_logs_of_earlier_runs;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use futures::FutureExt as _;
 use object_store::ObjectStoreExt as _;
@@ -19,8 +19,8 @@ use crate::restart::process::{Process, logs, logs_by};
 
 async fn seal_from_outside(bucket: &Bucket) {
     let store = logs(bucket);
-    for epoch in open_older_epochs(&store, "one", None).await.unwrap() {
-        epoch.seal().await.unwrap();
+    for epoch in open_logs_of_earlier_runs(&store, "one", None).await.unwrap() {
+        epoch.seal_and_return_last_segment_number().await.unwrap();
     }
 }
 
@@ -107,25 +107,33 @@ async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
     let faults = StorageFaults::default();
     let clock =
         Arc::new(JumpingClock { clock: SystemClock::shared(), store: Arc::clone(&store), object: Mutex::default() });
-    let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::single_attempt(), BucketDeps::default());
+    let bucket = Bucket::from_store(
+        Arc::clone(&store) as _,
+        RetryPolicy::single_attempt(),
+        BucketClockAndMetricsRegistry::default(),
+    );
     let faulty = FaultyStore::new(Arc::clone(&store) as _, faults.clone());
-    let own = Bucket::from_store(Arc::new(faulty), RetryPolicy::single_attempt(), BucketDeps::default());
+    let own =
+        Bucket::from_store(Arc::new(faulty), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
     let process = Process::start_with_logs(&own, logs_by(Arc::clone(&clock) as _, &own)).await;
     process.push(0).await.unwrap();
     let epoch = process.logs.epochs("one").await.unwrap().pop().unwrap();
     let segment = format!("log/one/{epoch}/{:020}", 3);
     *clock.object.lock() = Some(segment.clone());
     // Prevent the process from listing its log until the peer has finished.
-    faults.inject_next(StorageOperation::List, usize::MAX, StorageFault::Fail);
+    faults.inject_into_next_requests(StorageOperation::List, usize::MAX, StorageFault::Fail);
     let peer = async {
-        while bucket.head(&segment).await.unwrap().is_none() {
+        while bucket.get_object_metadata(&segment).await.unwrap().is_none() {
             tokio::task::yield_now().await;
         }
         let peer = Process::start(&bucket).await;
         peer.check(0..2).await;
         peer.ingester.flush(None).await.unwrap();
         peer.ingester.stop().await;
-        assert!(bucket.head(&segment).await.unwrap().is_none(), "a segment whose rows are in blocks must be deleted");
+        assert!(
+            bucket.get_object_metadata(&segment).await.unwrap().is_none(),
+            "a segment whose rows are in blocks must be deleted"
+        );
         faults.clear();
     };
     let (pushed, ()) = tokio::join!(process.push(1), peer);
@@ -148,7 +156,7 @@ async fn a_covered_segment_that_is_put_again_is_no_damage() {
         process.push(number).await.unwrap();
     }
     process.ingester.flush(None).await.unwrap();
-    assert!(bucket.head(&key).await.unwrap().is_none(), "covered segments are deleted");
+    assert!(bucket.get_object_metadata(&key).await.unwrap().is_none(), "covered segments are deleted");
     bucket.put(&key, bytes).await.unwrap();
     drop(process);
     Process::start(&bucket).await.check(0..6).await;

@@ -8,7 +8,7 @@ use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_catalog::Commit;
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
@@ -20,9 +20,16 @@ use crate::restart::process::{Process, logs_by, tenant};
 fn plain_and_slow(operation: StorageOperation, key_part: &str) -> (Bucket, Bucket) {
     let store = Arc::new(InMemory::new());
     let faults = StorageFaults::default();
-    faults.inject_for_keys(operation, key_part, 0, 1, StorageFault::Delay(Duration::from_secs(10)));
+    faults.inject_into_requests_for_matching_keys(
+        operation,
+        key_part,
+        0,
+        1,
+        StorageFault::Delay(Duration::from_secs(10)),
+    );
     let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults));
-    let bucket = |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDeps::default());
+    let bucket =
+        |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
     (bucket(store as _), bucket(slow as _))
 }
 

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
+    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
 };
-use flamelake_model::query::{SampleFilter, Selection};
+use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{LabelProjection, RangeSeries, SampleLoadRequest, WindowPointRule};
+use flamelake_promql::{LabelsToKeep, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -23,7 +23,7 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
-        selection: Selection,
+        selection: ProfileSelectionCriteria,
         names: &[(String, String)],
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let first = selection.range.start();
@@ -62,20 +62,20 @@ fn function_match(matchers: &[Matcher]) -> Result<FunctionSelector, StatusError>
 /// timestamp `first` are dropped.
 fn series(
     selected: &SelectedMetric,
-    labels: &LabelProjection,
+    labels: &LabelsToKeep,
     names: &[(String, String)],
-    answer: FunctionSeries,
+    answer: FunctionSeriesResult,
     first: TimestampMs,
 ) -> Vec<RangeSeries> {
     let wants_function = match labels {
-        LabelProjection::All => true,
-        LabelProjection::Only(names) => names.iter().any(|name| name == FUNCTION),
-        LabelProjection::AllBut(names) => names.iter().all(|name| name != FUNCTION),
+        LabelsToKeep::All => true,
+        LabelsToKeep::Only(names) => names.iter().any(|name| name == FUNCTION),
+        LabelsToKeep::AllBut(names) => names.iter().all(|name| name != FUNCTION),
     };
     let metric = selected.metric;
     let value = |point: &FunctionPoint| if metric == Metric::Function { point.total } else { point.self_value };
     let matching =
-        |part: &PartialFunctionSeries| selected.function.iter().all(|matcher| matcher.matches_value(&part.function));
+        |part: &TimeSeriesOfFunction| selected.function.iter().all(|matcher| matcher.matches_value(&part.function));
     let mut all: BTreeMap<_, BTreeMap<i64, i64>> = BTreeMap::new();
     for part in answer.functions.into_iter().filter(matching) {
         let mut labels = LabelsBuilder::default();
@@ -97,7 +97,7 @@ fn series(
             name: Some(metric.name().into()),
             labels,
             points: sums.into_iter().map(|(at, sum)| (at, sum as f64)).collect(),
-            layout: WindowPointRule::Samples,
+            layout: PointsInTimeWindowRule::Samples,
         })
         .collect()
 }
@@ -113,8 +113,8 @@ mod tests {
         select(&parse_selector(text).unwrap()).unwrap().remove(0)
     }
 
-    fn answer() -> FunctionSeries {
-        let part = |function: &str, pod: &str, points: &[(i64, i64, i64)]| PartialFunctionSeries {
+    fn answer() -> FunctionSeriesResult {
+        let part = |function: &str, pod: &str, points: &[(i64, i64, i64)]| TimeSeriesOfFunction {
             group: vec![Some(pod.to_owned()), None],
             function: function.to_owned(),
             points: points
@@ -127,10 +127,10 @@ mod tests {
             part("main.b", "p", &[(20, 4, 5)]),
             part("main.c", "p", &[(10, 7, 7)]),
         ];
-        FunctionSeries { functions, totals: Vec::new() }
+        FunctionSeriesResult { functions, totals: Vec::new() }
     }
 
-    fn check(text: &str, labels: LabelProjection, expected: &[(&str, &[(i64, f64)])]) {
+    fn check(text: &str, labels: LabelsToKeep, expected: &[(&str, &[(i64, f64)])]) {
         let names = [("pod".to_owned(), "pod".to_owned()), ("x".to_owned(), "x".to_owned())];
         let found = series(&selected(text), &labels, &names, answer(), TimestampMs(0));
         let found: Vec<(String, Vec<(i64, f64)>)> =
@@ -145,20 +145,16 @@ mod tests {
         let text = r#"flamelake_function_value{function=~"main.+",function!="main.c"}"#;
         check(
             text,
-            LabelProjection::All,
+            LabelsToKeep::All,
             &[
                 (r#"{function="main.a", pod="p"}"#, &[(10, 2.0), (20, 3.0)]),
                 (r#"{function="main.b", pod="p"}"#, &[(20, 5.0)]),
             ],
         );
         // Without the label `function`, the functions are summed.
-        check(text, LabelProjection::Only(vec!["pod".to_owned()]), &[(r#"{pod="p"}"#, &[(10, 2.0), (20, 8.0)])]);
+        check(text, LabelsToKeep::Only(vec!["pod".to_owned()]), &[(r#"{pod="p"}"#, &[(10, 2.0), (20, 8.0)])]);
         let own = r#"flamelake_function_self_value{function="main.a"}"#;
-        check(
-            own,
-            LabelProjection::AllBut(Vec::new()),
-            &[(r#"{function="main.a", pod="p"}"#, &[(10, 1.0), (20, 0.0)])],
-        );
+        check(own, LabelsToKeep::AllBut(Vec::new()), &[(r#"{function="main.a", pod="p"}"#, &[(10, 1.0), (20, 0.0)])]);
     }
 
     #[test]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{ProcessPushes, Readings};
+use flamelake_analysis::reading::{AggregatedProfileValues, ProcessPushHistory};
 use flamelake_model::process::SampleLabelNames;
-use flamelake_model::query::Selection;
+use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
 
@@ -19,7 +19,7 @@ pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
     pub(super) profile_type: String,
     /// The processes with their push times. Empty if there are no profiles.
-    pub(super) processes: Vec<ProcessPushes>,
+    pub(super) processes: Vec<ProcessPushHistory>,
     pub(super) sample_labels: SampleLabelNames,
 }
 
@@ -38,7 +38,7 @@ impl ProfileSource<'_> {
             selected: selected.clone(),
             profile_type: profile_type.to_string(),
             processes: readings.processes().to_vec(),
-            sample_labels: readings.sample_labels().clone(),
+            sample_labels: readings.per_sample_label_names().clone(),
         })
     }
 
@@ -49,10 +49,10 @@ impl ProfileSource<'_> {
         profile_type: &ProfileType,
         range: TimeRange,
         step_ms: Option<i64>,
-    ) -> Result<Readings, StatusError> {
+    ) -> Result<AggregatedProfileValues, StatusError> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
-        let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
+        let selection = ProfileSelectionCriteria { profile_type: Some(profile_type.clone()), selector, range };
         Box::pin(self.querier.read_coverage(self.caller, &CoverageInput::per_process(selection, step_ms))).await
     }
 }

@@ -9,12 +9,12 @@ mod windows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ProcessPushes, PushPeriod};
+use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
 use flamelake_promql::{
-    DurationMsDisplay, RangeSeries, SampleLoadRequest, TimedValue, WindowPointRule, check_sample_limit,
+    DurationMsDisplay, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, TimedValue, check_sample_limit,
 };
 
 use self::windows::{Cohort, Spans, Windows};
@@ -280,7 +280,12 @@ impl Weighing {
             check_sample_limit(samples, self.samples_max)?;
             if !points.is_empty() {
                 let name = Some(Arc::clone(&name));
-                all.push(RangeSeries { name, labels, points: points.into(), layout: WindowPointRule::WindowAmounts });
+                all.push(RangeSeries {
+                    name,
+                    labels,
+                    points: points.into(),
+                    layout: PointsInTimeWindowRule::WindowAmounts,
+                });
             }
         }
         Ok(all)
@@ -290,9 +295,9 @@ impl Weighing {
     ///
     /// Totals of 0 are returned if the selector matches the process, so that an idle process gets the rate 0. Other totals are returned
     /// only if `has_totals` is set. Otherwise they are read from the samples, and would count twice.
-    fn totals(&self, pushes: &Pushes, process: &ProcessPushes) -> Arc<[TimedValue]> {
+    fn totals(&self, pushes: &Pushes, process: &ProcessPushHistory) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
-        let is_needed = |period: &&PushPeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };
+        let is_needed = |period: &&ConsecutivePushes| if period.sum == 0 { keeps_zeros } else { self.has_totals };
         let periods = process.periods.iter().filter(is_needed);
         periods.map(|period| (cell_end(period.first_ms, self.cell_ms), period.sum as f64)).collect()
     }
@@ -300,7 +305,7 @@ impl Weighing {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_promql::{EvaluationTimes, LabelProjection, SampleUsage};
+    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorSampleUsage};
 
     use super::*;
 
@@ -317,12 +322,12 @@ mod tests {
         ] {
             let load = SampleLoadRequest {
                 matchers: Vec::new(),
-                labels: LabelProjection::All,
+                labels: LabelsToKeep::All,
                 after: -window,
                 until: length,
                 bucket_ms: 1,
                 ends: EvaluationTimes::new(0, length, step),
-                usage: SampleUsage::default(),
+                usage: SelectorSampleUsage::default(),
             };
             assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");
         }

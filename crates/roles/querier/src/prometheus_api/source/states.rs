@@ -10,7 +10,8 @@ use std::sync::Arc;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{ErrorCode, Labels, LabelsBuilder, ProfileType, StatusError};
 use flamelake_promql::{
-    LabelProjection, RangeSeries, SampleLoadRequest, SeriesExistence, TimedValue, WindowPointRule, check_sample_limit,
+    LabelsToKeep, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, SeriesExistenceTimes, TimedValue,
+    check_sample_limit,
 };
 
 use super::ProfileSource;
@@ -26,7 +27,7 @@ impl ProfileSource<'_> {
         profile_type: &ProfileType,
         load: &SampleLoadRequest,
     ) -> Result<Vec<RangeSeries>, StatusError> {
-        let single = SampleLoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
+        let single = SampleLoadRequest { labels: LabelsToKeep::All, bucket_ms: 1, ..load.clone() };
         match self.filled_states(selected, profile_type, &single).await {
             // There are too many samples to read them one by one, so read their sums instead and insert no zeros. The PromQL expression
             // only adds up the samples, so the zeros would not change its result.
@@ -103,7 +104,12 @@ impl Filling {
             {
                 let name = Some(Arc::clone(&name));
                 let labels = labels.clone();
-                series.push(RangeSeries { name, labels, points: Arc::new([]), layout: WindowPointRule::Samples });
+                series.push(RangeSeries {
+                    name,
+                    labels,
+                    points: Arc::new([]),
+                    layout: PointsInTimeWindowRule::Samples,
+                });
             }
             for one in &series {
                 let unless = (default_series.as_ref() == Some(&one.labels)).then(|| times_of(&series));
@@ -137,9 +143,9 @@ impl Filling {
     /// Returns `series` with a zero at each time in `pushes` at which it has no sample.
     ///
     /// A series normally appears only in the PromQL windows in which it has a real sample. If `unless` is set, it also appears in every
-    /// window that contains none of the times in `unless` ([`SeriesExistence::unless`]).
+    /// window that contains none of the times in `unless` ([`SeriesExistenceTimes::unless`]).
     fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
-        let presence = SeriesExistence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
+        let presence = SeriesExistenceTimes { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
         // A zero is needed only if a PromQL window can contain both it and a real sample. Leaving out the other zeros keeps the series of
         // rarely seen functions small.
         let is_needed = |at: i64| {
@@ -154,7 +160,8 @@ impl Filling {
         }
         points.extend_from_slice(&series.points);
         points.sort_by_key(|(at, _)| *at);
-        let layout = if self.in_subquery { WindowPointRule::Samples } else { WindowPointRule::Filled(presence) };
+        let layout =
+            if self.in_subquery { PointsInTimeWindowRule::Samples } else { PointsInTimeWindowRule::Filled(presence) };
         RangeSeries { points: points.into(), layout, ..series.clone() }
     }
 }

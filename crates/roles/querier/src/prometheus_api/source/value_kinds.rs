@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::reading::Measure;
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_analysis::reading::AggregationMethod;
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_snapshot_type, label_name};
-use flamelake_promql::{ValueKind, ValueKindRequirement, execution_error};
+use flamelake_promql::{FunctionValueKindRequirement, ValueKind, promql_execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
@@ -25,7 +25,7 @@ impl ProfileSource<'_> {
         let selection = selection_of(selected, range);
         let ids = match selection.profile_type.as_ref().map(ToString::to_string) {
             Some(id) => {
-                let ids = selection.selector.may_match_label(label_name::PROFILE_TYPE, &id).then_some(id);
+                let ids = selection.selector.may_match_series_with_label(label_name::PROFILE_TYPE, &id).then_some(id);
                 ids.into_iter().collect()
             }
             None => self.type_ids(selection.clone()).await?,
@@ -39,10 +39,11 @@ impl ProfileSource<'_> {
         // that may have this declaration. Then read the pushes of each such type to confirm it.
         let declares =
             Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
-        let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
+        let declaring =
+            self.type_ids(ProfileSelectionCriteria { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
             if let (ValueKind::Amount, true, Ok(kind)) = (*value_kind, declaring.contains(id), ProfileType::parse(id))
-                && self.read_coverage(selected, &kind, range, None).await?.total().measure == Measure::Average
+                && self.read_coverage(selected, &kind, range, None).await?.total().measure == AggregationMethod::Average
             {
                 *value_kind = ValueKind::State;
             }
@@ -50,7 +51,7 @@ impl ProfileSource<'_> {
         Ok(value_kinds)
     }
 
-    async fn type_ids(&self, selection: Selection) -> Result<BTreeSet<String>, StatusError> {
+    async fn type_ids(&self, selection: ProfileSelectionCriteria) -> Result<BTreeSet<String>, StatusError> {
         let name = label_name::PROFILE_TYPE.to_owned();
         self.querier.execute(self.caller, PartialQuery::LabelValues { selection, name }).await
     }
@@ -65,9 +66,9 @@ impl ProfileSource<'_> {
 /// must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
-    demand: ValueKindRequirement,
+    demand: FunctionValueKindRequirement,
 ) -> Result<Option<String>, StatusError> {
-    let ValueKindRequirement { function, value_kind } = demand;
+    let FunctionValueKindRequirement { function, value_kind } = demand;
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
@@ -79,7 +80,7 @@ pub(super) fn apply_demand(
     }
     value_kinds.retain(|_, own| *own == value_kind);
     if value_kinds.is_empty() {
-        return Err(execution_error(format!(
+        return Err(promql_execution_error(format!(
             "function {function}() is not supported for amounts such as {id}, because each value covers only its own profile: use \
              rate() or increase(), or compare with an offset, as rate(x[5m]) - rate(x[5m] offset 5m)"
         )));
@@ -94,8 +95,8 @@ mod tests {
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
         let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
-        let rate = ValueKindRequirement { function: "rate", value_kind: ValueKind::Amount };
-        let deriv = ValueKindRequirement { function: "deriv", value_kind: ValueKind::State };
+        let rate = FunctionValueKindRequirement { function: "rate", value_kind: ValueKind::Amount };
+        let deriv = FunctionValueKindRequirement { function: "deriv", value_kind: ValueKind::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());

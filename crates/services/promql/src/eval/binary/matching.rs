@@ -7,7 +7,7 @@ use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
 
 use super::apply;
 use crate::ast::{Binary, GroupModifier, Matching, MatchingLabels, Side};
-use crate::values::{Budget, EvaluationTimes, Series, Vector, VectorBuilder, execution_error};
+use crate::values::{Budget, EvaluationTimes, Series, Vector, VectorBuilder, promql_execution_error};
 
 /// The name and labels on which elements are matched.
 pub(super) type Signature = (Option<Arc<str>>, Labels);
@@ -59,7 +59,7 @@ pub(super) fn match_vectors(
             if let Some(matched) = &mut matched
                 && std::mem::replace(&mut matched[at], true)
             {
-                return Err(execution_error(
+                return Err(promql_execution_error(
                     "multiple matches for labels: many-to-one matching must be explicit (group_left/group_right)",
                 ));
             }
@@ -80,7 +80,9 @@ pub(super) fn match_vectors(
                 }
             };
             if result.set(index, at, value).is_some() {
-                return Err(execution_error("multiple matches for labels: grouping labels must ensure unique matches"));
+                return Err(promql_execution_error(
+                    "multiple matches for labels: grouping labels must ensure unique matches",
+                ));
             }
         }
     }
@@ -97,7 +99,7 @@ impl<'a> OneSide<'a> {
             let moments = by_signature.entry(signature).or_insert_with(|| vec![None; steps.count]);
             for (moment, _) in moments.iter_mut().zip(&one.values).filter(|(_, value)| value.is_some()) {
                 if let Some(first) = moment.replace(number) {
-                    return Err(execution_error(format!(
+                    return Err(promql_execution_error(format!(
                         "found duplicate series for the match group on the {side} hand-side of the operation: [{}, {}]; \
                          many-to-many matching not allowed: matching labels must be unique on one side",
                         series[first].labels, one.labels

@@ -56,7 +56,7 @@ impl FunctionTrie {
             owners.push((node, owner));
         }
         let mut nodes = Vec::from_iter((0..calls.len() as u32).map(|node| (node, ())));
-        let trie = CallTrie::from_paths(&mut nodes, calls.len(), |node| calls[node as usize], |_| "");
+        let trie = CallTrie::from_paths_to_nodes(&mut nodes, calls.len(), |node| calls[node as usize], |_| "");
         owners.iter_mut().for_each(|(node, _)| *node = nodes[*node as usize].0);
         let mut names = vec![(0, 0); trie.name_count()];
         for (&(node, ()), &(_, function)) in nodes.iter().zip(&calls).skip(1) {

@@ -5,10 +5,10 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    CompareOptions, ComparedProfileTotals, Comparison, ComparisonRowKind, ComparisonSetup, ComparisonTable,
-    ProcessCost, TIME_SLICES_MAX, compare,
+    BaselineOrCandidateCosts, Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable,
+    ProcessCost, ProfileComparisonOptions, TIME_SLICES_MAX, compare_baseline_with_candidate,
 };
-use crate::reading::{Measure, Reading};
+use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch;
 
 pub(super) fn normal(random: &mut StdRng) -> f64 {
@@ -36,7 +36,7 @@ pub(super) fn poisson(random: &mut StdRng, mean: f64) -> i64 {
 pub(super) struct SimulatedFleet {
     /// Pods of different versions are different processes.
     pub(super) version: u64,
-    pub(super) measure: Measure,
+    pub(super) measure: AggregationMethod,
     /// The time that each profile covers.
     pub(super) seconds: f64,
     /// Stacks of names, root first.
@@ -56,10 +56,10 @@ impl SimulatedFleet {
         let mut profile = |pod, at| (0..names.len()).map(|function| cost(pod, at, function)).collect();
         let costs = (0..pods).map(|pod| (0..profiles).map(|at| profile(pod, at)).collect()).collect();
         let stacks = names.iter().map(|name| vec!["main".to_owned(), (*name).to_owned()]).collect();
-        Self { version, measure: Measure::Rate, seconds: 10.0, stacks, costs }
+        Self { version, measure: AggregationMethod::Rate, seconds: 10.0, stacks, costs }
     }
 
-    fn observe(&self) -> ComparedProfileTotals {
+    fn observe(&self) -> BaselineOrCandidateCosts {
         let pods = self.costs.len();
         let profiles = self.costs[0].len();
         let process = |(pod, profiles): (usize, &Vec<Vec<f64>>)| {
@@ -70,8 +70,8 @@ impl SimulatedFleet {
         let processes: Vec<ProcessCost> = self.costs.iter().enumerate().map(process).collect();
         let cost: f64 = processes.iter().map(|process| process.cost).sum();
         let together = cost / profiles as f64;
-        let is_rate = self.measure == Measure::Rate;
-        let reading = Reading {
+        let is_rate = self.measure == AggregationMethod::Rate;
+        let reading = AggregatedProfileValue {
             sum: (cost * self.seconds * 1e9) as i64,
             profiles: (pods * profiles) as u64,
             seconds: profiles as f64 * self.seconds,
@@ -80,9 +80,9 @@ impl SimulatedFleet {
             value_unit: if is_rate { "cores" } else { "bytes" }.to_owned(),
             per_process: together / pods as f64,
             together,
-            ..Reading::default()
+            ..AggregatedProfileValue::default()
         };
-        ComparedProfileTotals {
+        BaselineOrCandidateCosts {
             name: format!("1.{}.0", self.version),
             reading: Some(reading),
             processes,
@@ -99,7 +99,7 @@ impl SimulatedFleet {
                 sums.iter_mut().zip(costs).for_each(|(sum, cost)| *sum += cost);
             }
         }
-        let unit = if self.measure == Measure::Rate { self.seconds * 1e9 } else { 1.0 };
+        let unit = if self.measure == AggregationMethod::Rate { self.seconds * 1e9 } else { 1.0 };
         for (stack, sum) in self.stacks.iter().zip(sums).filter(|(_, sum)| *sum > 0.0) {
             tree.add(stack.iter().map(String::as_str), (sum * unit).round() as i64);
         }
@@ -108,12 +108,12 @@ impl SimulatedFleet {
 }
 
 /// Compares two fleets as the querier would.
-pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &CompareOptions) -> Comparison {
-    let subject = ComparisonSetup {
+pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComparisonOptions) -> Comparison {
+    let subject = ComparisonRequestProperties {
         unit: "nanoseconds".to_owned(),
         has_two_selections: fleets[0].version != fleets[1].version,
-        cost: (fleets[0].measure == Measure::Rate).then_some(watch::MeasuredResource::Cpu),
-        ..ComparisonSetup::default()
+        cost: (fleets[0].measure == AggregationMethod::Rate).then_some(watch::MeasuredResource::Cpu),
+        ..ComparisonRequestProperties::default()
     };
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
@@ -121,15 +121,19 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &CompareOpti
     for (side, fleet) in fleets.into_iter().enumerate() {
         let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
         for slice in 0..TIME_SLICES_MAX {
-            table.add_row(ComparisonRowKind::Slice(side), &[fleet.merge(|_, at| at / step == slice).into()], 1_000_000);
-        }
-        for fingerprint in sides[side].choose_processes_to_read(&sides[1 - side]) {
             table.add_row(
-                ComparisonRowKind::Process(side),
+                ComparisonRowScope::Slice(side),
+                &[fleet.merge(|_, at| at / step == slice).into()],
+                1_000_000,
+            );
+        }
+        for fingerprint in sides[side].choose_processes_to_read_individually(&sides[1 - side]) {
+            table.add_row(
+                ComparisonRowScope::Process(side),
                 &[fleet.merge(|pod, _| pod as u64 == fingerprint % 1000).into()],
                 0,
             );
         }
     }
-    compare(sides.each_ref(), &table, &subject, options)
+    compare_baseline_with_candidate(sides.each_ref(), &table, &subject, options)
 }

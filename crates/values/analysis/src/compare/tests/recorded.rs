@@ -7,7 +7,7 @@ use rand::seq::SliceRandom;
 
 use super::OPTIONS;
 use crate::compare::*;
-use crate::reading::{Measure, Reading};
+use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_runs};
 use crate::watch;
 
@@ -21,43 +21,50 @@ fn merge(runs: &[RecordedRun]) -> Tree {
 }
 
 /// Each run is a process that keeps one core busy.
-fn observe(side: usize, runs: &[RecordedRun]) -> ComparedProfileTotals {
+fn observe(side: usize, runs: &[RecordedRun]) -> BaselineOrCandidateCosts {
     let process = |(at, run): (usize, &RecordedRun)| {
         let sum = run.iter().map(|it| it.1 as f64).sum();
         ProcessCost { fingerprint: (side * 1000 + at) as u64, cost: sum, sum, levels: vec![1.0] }
     };
     let processes: Vec<ProcessCost> = runs.iter().enumerate().map(process).collect();
     let sum: f64 = processes.iter().map(|it| it.sum).sum();
-    let reading = Reading {
+    let reading = AggregatedProfileValue {
         sum: sum as i64,
         profiles: runs.len() as u64,
         seconds: sum / 1e9,
         processes: 1.0,
-        measure: Measure::Rate,
+        measure: AggregationMethod::Rate,
         value_unit: "cores".to_owned(),
         per_process: 1.0,
         together: 1.0,
-        ..Reading::default()
+        ..AggregatedProfileValue::default()
     };
-    ComparedProfileTotals { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
+    BaselineOrCandidateCosts { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
 }
 
 /// Returns the comparisons for the same work and for the same load.
 fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
     let cost = Some(watch::MeasuredResource::Cpu);
-    let subject = ComparisonSetup {
+    let subject = ComparisonRequestProperties {
         unit: "nanoseconds".to_owned(),
         has_two_selections: true,
         cost,
-        ..ComparisonSetup::default()
+        ..ComparisonRequestProperties::default()
     };
     let trees = runs.map(|runs| vec![(merge(runs).into(), 1.0)]);
     let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
     let sides = [0, 1].map(|side| observe(side, runs[side]));
     for (side, runs) in runs.into_iter().enumerate() {
-        runs.chunks(1).for_each(|run| table.add_row(ComparisonRowKind::Slice(side), &[merge(run).into()], 1000));
+        runs.chunks(1).for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000));
     }
-    [false, true].map(|same_load| compare(sides.each_ref(), &table, &subject, &CompareOptions { same_load, ..OPTIONS }))
+    [false, true].map(|same_load| {
+        compare_baseline_with_candidate(
+            sides.each_ref(),
+            &table,
+            &subject,
+            &ProfileComparisonOptions { same_load, ..OPTIONS },
+        )
+    })
 }
 
 fn compare_builds(old: &str, new: &str) -> [Comparison; 2] {
@@ -66,7 +73,7 @@ fn compare_builds(old: &str, new: &str) -> [Comparison; 2] {
 
 /// Returns the percentage of random choices of six runs per side for which `is_counted` is true.
 fn percent(old: &str, new: &str, is_counted: impl Fn(&[Comparison; 2]) -> bool) -> f64 {
-    let rounds = flamelake_testkit::iteration_count(60, 400);
+    let rounds = flamelake_testkit::iteration_count_for_test_mode(60, 400);
     let builds = [old, new].map(read_runs);
     let counted = (0..rounds).filter(|seed| {
         let random = &mut StdRng::seed_from_u64(*seed);
@@ -81,7 +88,7 @@ fn percent(old: &str, new: &str, is_counted: impl Fn(&[Comparison; 2]) -> bool) 
 }
 
 fn fails_any(found: &[Comparison; 2]) -> bool {
-    found.iter().any(|it| it.find_growth_above(BOUND).is_some())
+    found.iter().any(|it| it.find_cost_growth_above(BOUND).is_some())
 }
 
 #[test]
@@ -97,7 +104,7 @@ fn equal_builds_fail_a_gate_in_at_most_five_percent() {
 fn a_fifth_more_is_found_in_nine_of_ten_and_its_function_is_named() {
     for language in LANGUAGES {
         let names_it = |found: &Comparison| {
-            let function = found.find_growth_above(BOUND).and_then(|it| it.function).unwrap_or_default();
+            let function = found.find_cost_growth_above(BOUND).and_then(|it| it.function).unwrap_or_default();
             function.replace('_', "").to_lowercase().contains("checkamount")
         };
         let found =
@@ -110,7 +117,11 @@ fn a_fifth_more_is_found_in_nine_of_ten_and_its_function_is_named() {
 fn other_names_for_the_same_code_pass() {
     for (old, new) in [("go-base", "go-moved"), ("node-minified", "node-minified-again")] {
         for found in compare_builds(old, new) {
-            assert!(found.find_growth_above(BOUND).is_none() && !found.summary.contains(" new"), "{}", found.summary);
+            assert!(
+                found.find_cost_growth_above(BOUND).is_none() && !found.summary.contains(" new"),
+                "{}",
+                found.summary
+            );
         }
     }
 }
@@ -125,7 +136,7 @@ fn a_slower_library_is_judged_at_its_caller() {
     };
     let expected = (share(&builds[1]) / share(&builds[0]) - 1.0) * share(&builds[0]) / (1.0 + share(&builds[0]));
     for found in compare_runs([&builds[0], &builds[1]]) {
-        let ReleaseJudgement { function, growth, explanation, .. } = found.release.unwrap();
+        let RegressionVerdictOnCandidate { function, growth, explanation, .. } = found.release.unwrap();
         assert!(function == "main.readRules" && (growth / expected - 1.0).abs() < 0.2, "{expected}: {}", found.summary);
         assert!(
             explanation.calls.contains("go-toml.") && explanation.in_place_of.contains("go-toml/v2."),
@@ -151,9 +162,9 @@ fn the_garbage_collector_has_its_plain_name() {
 fn more_requests_of_one_kind_are_a_doubt_unless_the_load_is_the_same() {
     for (language, handler) in LANGUAGES.into_iter().zip(["main.bindForms", "readStatement", "read_dates"]) {
         let [work, load] = compare_builds(&format!("{language}-base"), &format!("{language}-mix"));
-        let is_doubt = matches!(work.check_growth_limit(BOUND), SlowdownCheckOutcome::InDoubt(doubt) if doubt.function.starts_with(handler));
+        let is_doubt = matches!(work.check_cost_growth_limit(BOUND), SlowdownCheckOutcome::InDoubt(doubt) if doubt.function.starts_with(handler));
         assert!(is_doubt && work.summary.contains("more requests of this kind, or slower code"), "{}", work.summary);
-        assert!(matches!(load.check_growth_limit(BOUND), SlowdownCheckOutcome::Slower(_)), "{}", load.summary);
+        assert!(matches!(load.check_cost_growth_limit(BOUND), SlowdownCheckOutcome::Slower(_)), "{}", load.summary);
     }
 }
 
@@ -161,16 +172,16 @@ fn more_requests_of_one_kind_are_a_doubt_unless_the_load_is_the_same() {
 fn a_gate_says_what_the_noise_allows_and_how_many_runs_would_decide() {
     let runs = read_runs("go-base");
     let [_, found] = compare_runs([&runs[..6], &runs[6..12]]);
-    let Ceiling { change, high, .. } = found.ceiling.unwrap();
-    assert_eq!(found.check_growth_limit(high + 0.01), SlowdownCheckOutcome::NotSlower(high.max(0.0)));
+    let CostGrowthUpperBound { change, high, .. } = found.ceiling.unwrap();
+    assert_eq!(found.check_cost_growth_limit(high + 0.01), SlowdownCheckOutcome::NotSlower(high.max(0.0)));
     let bound = ((high - change) / 3.0).max(change);
     let runs_needed = (6.0 * ((high - change) / bound).powi(2).max(2.0)).ceil();
-    let text = found.describe_growth_check(bound, str::to_owned);
+    let text = found.describe_cost_growth_check(bound, str::to_owned);
     assert!(text.starts_with("Cannot tell") && text.contains(&format!("About {runs_needed} runs per side")), "{text}");
     let [_, once] = compare_runs([&runs[..1], &read_runs("go-replaced")[..1]]);
     for bound in [BOUND, 10.0] {
         assert!(
-            once.describe_growth_check(bound, str::to_owned).contains("chance was not ruled out"),
+            once.describe_cost_growth_check(bound, str::to_owned).contains("chance was not ruled out"),
             "{}",
             once.summary
         );
@@ -185,7 +196,7 @@ fn a_slower_machine_is_not_blamed_on_a_function() {
     };
     let [work, load] = compare_runs([&runs, &slow(2)]);
     assert_eq!(
-        (work.find_growth_above(BOUND), load.find_growth_above(BOUND).map(|it| it.function)),
+        (work.find_cost_growth_above(BOUND), load.find_cost_growth_above(BOUND).map(|it| it.function)),
         (None, Some(None))
     );
     assert!(load.summary.contains("alike in all functions"), "{}", load.summary);

@@ -6,7 +6,7 @@ use rand::{Rng, SeedableRng};
 use super::OPTIONS;
 use super::fleet::{SimulatedFleet, compare_fleets, normal, poisson};
 use crate::compare::Comparison;
-use crate::reading::Measure;
+use crate::reading::AggregationMethod;
 
 /// The shares of the kinds of request. Each follows one of the traffic curves.
 const KINDS: [f64; 8] = [0.3, 0.25, 0.15, 0.1, 0.08, 0.06, 0.04, 0.02];
@@ -107,14 +107,14 @@ impl SimulatedRelease {
                 }
             }
             let stacks = stacks.iter().map(|stack| stack.names.clone()).collect();
-            SimulatedFleet { version: version as u64, measure: Measure::Rate, seconds: 600.0, stacks, costs }
+            SimulatedFleet { version: version as u64, measure: AggregationMethod::Rate, seconds: 600.0, stacks, costs }
         });
         compare_fleets([&before, &after], &OPTIONS)
     }
 
     /// Returns the percentage of releases for which `is_reported` is true.
     fn percent(self, kind: &str, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
-        let releases = flamelake_testkit::iteration_count(40, 200);
+        let releases = flamelake_testkit::iteration_count_for_test_mode(40, 200);
         let count = (0..releases).filter(|seed| is_reported(&self.compare(*seed))).count();
         println!("{kind}: {count} of {releases}");
         100.0 * count as f64 / releases as f64
@@ -122,11 +122,11 @@ impl SimulatedRelease {
 }
 
 fn reports_growth(found: &Comparison) -> bool {
-    found.find_growth_above(0.0).is_some()
+    found.find_cost_growth_above(0.0).is_some()
 }
 
 fn blames_planted(found: &Comparison) -> bool {
-    found.find_growth_above(0.0).is_some_and(|regression| regression.function == Some(PLANTED))
+    found.find_cost_growth_above(0.0).is_some_and(|regression| regression.function == Some(PLANTED))
 }
 
 #[test]

@@ -6,11 +6,11 @@ use rand::rngs::StdRng;
 use super::OPTIONS;
 use super::fleet::{SimulatedFleet, compare_fleets, normal};
 use crate::compare::*;
-use crate::finding::Verdict;
-use crate::reading::Measure;
+use crate::finding::ReleaseVerdict;
+use crate::reading::AggregationMethod;
 
 const NAMES: [&str; 3] = ["parse", "encode", "log"];
-const SAME_LOAD: CompareOptions = CompareOptions { same_load: true, ..OPTIONS };
+const SAME_LOAD: ProfileComparisonOptions = ProfileComparisonOptions { same_load: true, ..OPTIONS };
 const BOUND: f64 = 0.02;
 
 /// Builds one pod with 40 profiles, in which each function has the given `cost` with 3 % of noise.
@@ -63,15 +63,15 @@ fn the_gate_fails_for_regressions_only() {
                     [noisy(1, seed, |_, function| before[function]), noisy(2, seed, |_, function| after[function])];
                 let found = compare_fleets(fleets.each_ref(), &options);
                 assert_eq!(
-                    blame(found.find_growth_above(BOUND)),
+                    blame(found.find_cost_growth_above(BOUND)),
                     expected,
                     "{before:?} {after:?} {seed}: {}",
                     found.summary
                 );
             }
-            let options = CompareOptions { all_functions: true, ..options };
+            let options = ProfileComparisonOptions { all_functions: true, ..options };
             let found = compare_fleets([&exact(1, [1, 1], before), &exact(2, [1, 1], after)], &options);
-            assert_eq!(blame(found.find_growth_above(BOUND)), expected, "{before:?} {after:?}: {}", found.summary);
+            assert_eq!(blame(found.find_cost_growth_above(BOUND)), expected, "{before:?} {after:?}: {}", found.summary);
         }
     }
 }
@@ -79,16 +79,16 @@ fn the_gate_fails_for_regressions_only() {
 #[test]
 fn the_gate_follows_the_verdict_of_an_older_server() {
     let usual = [0.5, 0.3, 0.2];
-    let passes = |explained: &str| ReleaseJudgement {
-        verdict: Verdict::Pass,
+    let passes = |explained: &str| RegressionVerdictOnCandidate {
+        verdict: ReleaseVerdict::Pass,
         explained: vec![explained.to_owned()],
-        ..ReleaseJudgement::default()
+        ..RegressionVerdictOnCandidate::default()
     };
-    let fails = |growth: f64| ReleaseJudgement {
-        verdict: Verdict::Fail,
+    let fails = |growth: f64| RegressionVerdictOnCandidate {
+        verdict: ReleaseVerdict::Fail,
         function: "encode".to_owned(),
         growth,
-        ..ReleaseJudgement::default()
+        ..RegressionVerdictOnCandidate::default()
     };
     for (after, release, expected) in [
         ([0.5, 0.3, 0.4], passes("log"), ""),
@@ -100,7 +100,7 @@ fn the_gate_follows_the_verdict_of_an_older_server() {
         let mut found = compare_fleets(fleets.each_ref(), &OPTIONS);
         found.release = Some(release);
         found.regressions = None;
-        assert_eq!(blame(found.find_growth_above(BOUND)), expected, "{}", found.summary);
+        assert_eq!(blame(found.find_cost_growth_above(BOUND)), expected, "{}", found.summary);
     }
 }
 
@@ -113,7 +113,8 @@ fn total_work_and_cost_are_stated_apart() {
     assert_eq!(found.summary, expected);
     let log = &found.changed[0].same_work;
     assert_eq!((log.before.as_str(), log.after.as_str(), found.changed_count), ("0.432 cores", "0.562 cores", 1));
-    let by_total = compare_fleets(fleets.each_ref(), &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
+    let by_total =
+        compare_fleets(fleets.each_ref(), &ProfileComparisonOptions { by: SelfOrTotalValue::Total, ..OPTIONS });
     assert_eq!(by_total.summary, expected.replace("pods).", "pods) and 1 more."), "main grew too, but log explains it");
 }
 
@@ -137,16 +138,16 @@ fn under_the_same_load_periodic_jobs_and_phases_count() {
         };
         for seed in 0..10 {
             let found = compare_fleets([&noisy(1, seed, steady), &noisy(2, seed, job)], &SAME_LOAD);
-            assert_eq!(blame(found.find_growth_above(BOUND)), "log", "{period} {seed}: {}", found.summary);
+            assert_eq!(blame(found.find_cost_growth_above(BOUND)), "log", "{period} {seed}: {}", found.summary);
             let found = compare_fleets([&noisy(1, seed, job), &noisy(2, seed, job)], &SAME_LOAD);
-            assert_eq!(blame(found.find_growth_above(BOUND)), "", "{period} {seed}: {}", found.summary);
+            assert_eq!(blame(found.find_cost_growth_above(BOUND)), "", "{period} {seed}: {}", found.summary);
         }
     }
     let phases = |factor: f64| {
         move |at: usize, function: usize| if at / 14 == function { [1.0, factor, 1.0][function] } else { 0.0 }
     };
     let found = compare_fleets([&noisy(1, 0, phases(1.0)), &noisy(2, 0, phases(1.2))], &SAME_LOAD);
-    assert_eq!(blame(found.find_growth_above(BOUND)), "encode", "{}", found.summary);
+    assert_eq!(blame(found.find_cost_growth_above(BOUND)), "encode", "{}", found.summary);
 }
 
 #[test]
@@ -158,32 +159,38 @@ fn under_the_same_load_the_total_counts_if_no_function_is_large() {
         SimulatedFleet::flat(version, &names, [3, 10], |pod, _, _| 0.01 * (version * (1 + 3 * pod as u64)) as f64)
     };
     let found = compare_fleets([&fleet(1), &fleet(2)], &SAME_LOAD);
-    assert_eq!(blame(found.find_growth_above(BOUND)), "total", "{}", found.summary);
+    assert_eq!(blame(found.find_cost_growth_above(BOUND)), "total", "{}", found.summary);
     assert!(found.summary.starts_with("Total +100 %. For the same load, 1.2.0 costs 100 % more"), "{}", found.summary);
 }
 
 #[test]
 fn a_run_that_takes_longer_costs_more() {
     // Both runs keep one core busy, but the second takes 20 s instead of 10 s.
-    let run = |seconds: i64| ComparedProfileTotals {
-        reading: Some(crate::reading::Reading {
+    let run = |seconds: i64| BaselineOrCandidateCosts {
+        reading: Some(crate::reading::AggregatedProfileValue {
             sum: seconds * 1_000_000_000,
             profiles: 1,
             seconds: seconds as f64,
-            measure: Measure::Rate,
+            measure: AggregationMethod::Rate,
             together: 1.0,
             ..Default::default()
         }),
         processes: vec![ProcessCost::default()],
-        ..ComparedProfileTotals::default()
+        ..BaselineOrCandidateCosts::default()
     };
-    let subject =
-        ComparisonSetup { unit: "nanoseconds".to_owned(), has_two_selections: true, ..ComparisonSetup::default() };
+    let subject = ComparisonRequestProperties {
+        unit: "nanoseconds".to_owned(),
+        has_two_selections: true,
+        ..ComparisonRequestProperties::default()
+    };
     let table = ComparisonTable::new(&Default::default(), 1.0);
-    let found = compare([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
+    let found = compare_baseline_with_candidate([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));
-    assert_eq!((blame(found.find_growth_above(BOUND)), found.notes[0].kind.as_str()), ("total", "lengths_differ"));
-    assert_eq!(compare([&run(10), &run(20)], &table, &subject, &OPTIONS).total_change, Some(0.0));
+    assert_eq!((blame(found.find_cost_growth_above(BOUND)), found.notes[0].kind.as_str()), ("total", "lengths_differ"));
+    assert_eq!(
+        compare_baseline_with_candidate([&run(10), &run(20)], &table, &subject, &OPTIONS).total_change,
+        Some(0.0)
+    );
 }
 
 #[test]
@@ -191,7 +198,7 @@ fn a_leak_is_a_change_of_a_state() {
     const MIB: f64 = 1_048_576.0;
     let heap = |start: usize| {
         let bytes = |_, at: usize, function: usize| [64.0, 32.0, 12.5 + (start + at) as f64][function] * MIB;
-        SimulatedFleet { measure: Measure::Average, ..SimulatedFleet::flat(1, &NAMES, [2, 40], bytes) }
+        SimulatedFleet { measure: AggregationMethod::Average, ..SimulatedFleet::flat(1, &NAMES, [2, 40], bytes) }
     };
     let found = compare_fleets([&heap(0), &heap(40)], &OPTIONS);
     assert_eq!(
@@ -218,13 +225,13 @@ fn one_odd_pod_is_shown_but_not_blamed() {
 fn a_side_without_cost_gives_finite_numbers() {
     let idle = exact(1, [1, 40], [0.0; 3]);
     let busy = exact(2, [1, 40], [0.5, 0.3, 0.2]);
-    for options in [OPTIONS, SAME_LOAD].map(|options| CompareOptions { all_functions: true, ..options }) {
+    for options in [OPTIONS, SAME_LOAD].map(|options| ProfileComparisonOptions { all_functions: true, ..options }) {
         let found = compare_fleets([&idle, &busy], &options);
         assert_eq!(found.summary, "Total 0 cores before, 1.00 cores after.");
-        assert_eq!(blame(found.find_growth_above(BOUND)), "parse");
+        assert_eq!(blame(found.find_cost_growth_above(BOUND)), "parse");
         let found = compare_fleets([&busy, &idle], &options);
         assert!(
-            found.summary.starts_with("Total −100 %.") && found.find_growth_above(0.0).is_none(),
+            found.summary.starts_with("Total −100 %.") && found.find_cost_growth_above(0.0).is_none(),
             "{}",
             found.summary
         );
@@ -246,7 +253,7 @@ fn the_functions_of_a_small_kind_speak_for_each_other_but_not_for_themselves() {
     };
     for (grown, expected) in [(5, ""), (1, "f00")] {
         let found = compare_fleets([&fleet(1, 0), &fleet(2, grown)], &OPTIONS);
-        assert_eq!(blame(found.find_growth_above(0.0)), expected, "{}", found.summary);
+        assert_eq!(blame(found.find_cost_growth_above(0.0)), expected, "{}", found.summary);
     }
 }
 
@@ -270,7 +277,7 @@ fn moved_lines_and_the_profiler_do_not_fail_the_gate() {
         fleet
     };
     let found = compare_fleets([&fleet(1), &fleet(2)], &OPTIONS);
-    assert_eq!((found.tested, found.changed_count, found.find_growth_above(0.0)), (3, 0, None));
+    assert_eq!((found.tested, found.changed_count, found.find_cost_growth_above(0.0)), (3, 0, None));
 }
 
 #[test]
@@ -290,8 +297,9 @@ fn growth_in_many_callees_has_one_function_and_one_amount() {
         "{}",
         own.summary
     );
-    assert_eq!(blame(own.find_growth_above(BOUND)), "main.check");
-    let total = compare_fleets([&fleet(1), &fleet(2)], &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
+    assert_eq!(blame(own.find_cost_growth_above(BOUND)), "main.check");
+    let total =
+        compare_fleets([&fleet(1), &fleet(2)], &ProfileComparisonOptions { by: SelfOrTotalValue::Total, ..OPTIONS });
     assert_eq!((&*total.changed[0].function, &*total.changed[0].same_work.text), ("main.check", "+0.240 cores"));
 }
 
@@ -301,7 +309,7 @@ fn work_that_nothing_supports_is_unknown_and_excuses_nothing() {
     assert_eq!((found.work, found.work_change, found.same_work_change), (None, None, None), "{}", found.summary);
     let start = "Total +100 %. The change of work is unknown, because too few functions changed alike. The largest growth is in ";
     assert!(found.summary.starts_with(start) && found.summary.contains("as measured"), "{}", found.summary);
-    assert_eq!(found.check_growth_limit(BOUND).name(), "cannot tell");
+    assert_eq!(found.check_cost_growth_limit(BOUND).name(), "cannot tell");
 }
 
 #[test]
@@ -321,12 +329,15 @@ fn growth_with_an_objection_does_not_keep_a_gate_undecided() {
         fleet
     };
     let found = compare_fleets([&fleet(1, [0.4, 0.3, 0.3, 0.0]), &fleet(2, [0.2, 0.3, 0.3, 0.2])], &OPTIONS);
-    assert_eq!(found.excused[0], Excused { function: "store".to_owned(), objection: Objection::Moved });
     assert_eq!(
-        found.check_growth_limit(BOUND).name(),
+        found.excused[0],
+        CostlierFunctionWithoutRegression { function: "store".to_owned(), objection: NonRegressionReason::Moved }
+    );
+    assert_eq!(
+        found.check_cost_growth_limit(BOUND).name(),
         "not slower",
         "{}",
-        found.describe_growth_check(BOUND, str::to_owned)
+        found.describe_cost_growth_check(BOUND, str::to_owned)
     );
 }
 
@@ -362,11 +373,11 @@ fn a_large_caller_leads_if_its_whole_library_call_grew_and_not_if_an_inner_part_
     let compare_with = |costs| compare_fleets([&build(1, [1.0, 1.0]), &build(2, costs)], &SAME_LOAD);
 
     let whole = compare_with([2.0, 2.0]);
-    assert_eq!(blame(whole.find_growth_above(BOUND)), "main.order", "{}", whole.summary);
+    assert_eq!(blame(whole.find_cost_growth_above(BOUND)), "main.order", "{}", whole.summary);
     assert!(whole.summary.contains("most of that is in crypto/sha1.Sum"), "{}", whole.summary);
 
     let inner = compare_with([4.0, 1.0]);
-    assert_eq!(blame(inner.find_growth_above(BOUND)), "crypto/sha1.part0", "{}", inner.summary);
+    assert_eq!(blame(inner.find_cost_growth_above(BOUND)), "crypto/sha1.part0", "{}", inner.summary);
     assert!(inner.summary.contains("a small part of a library call in main.order"), "{}", inner.summary);
 }
 
@@ -387,5 +398,5 @@ fn a_library_function_that_grew_for_two_similar_callers_is_named_itself() {
         fleet
     };
     let found = compare_fleets([&build(1), &build(2)], &SAME_LOAD);
-    assert_eq!(blame(found.find_growth_above(BOUND)), "crypto/aes.encrypt", "{}", found.summary);
+    assert_eq!(blame(found.find_cost_growth_above(BOUND)), "crypto/aes.encrypt", "{}", found.summary);
 }

@@ -7,13 +7,20 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
-fn read_processes(processes: Vec<ProcessPushCoverage>, seconds: i64) -> Readings {
+fn read_processes(processes: Vec<ProcessPushTimesAndSums>, seconds: i64) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let profile_type = ProfileType::parse(CPU).unwrap();
     let steps = TimeSteps::new(range, None);
-    let scope =
-        ReadingQueryParams { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabelNames::default() };
-    Readings::new(vec![PushCoverage { processes, ..PushCoverage::new(steps.summary_interval_ms()) }], scope)
+    let scope = ProfileAggregationParams {
+        profile_type,
+        steps,
+        group_by: Vec::new(),
+        sample_labels: SampleLabelNames::default(),
+    };
+    AggregatedProfileValues::new(
+        vec![PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.summary_interval_ms()) }],
+        scope,
+    )
 }
 
 /// Builds a process that uses one core, with profiles of `duration` seconds that begin at the given `seconds`.
@@ -22,15 +29,19 @@ fn one_core(
     duration: i64,
     seconds: impl Iterator<Item = i64>,
     share: Option<f64>,
-) -> ProcessPushCoverage {
-    let mut summaries: Vec<PushSummary> =
-        seconds.map(|at| PushSummary::from_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
+) -> ProcessPushTimesAndSums {
+    let mut summaries: Vec<ConsecutivePushesSummary> =
+        seconds.map(|at| ConsecutivePushesSummary::from_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
     merge_adjacent_summaries(&mut summaries, 60_000);
     let sums = (0..).zip(summaries.iter().map(|summary| summary.duration_ns)).collect();
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessPushCoverage { labels, summaries, groups: vec![GroupSumsByPushSummary { group: vec![annotation], sums }] }
+    ProcessPushTimesAndSums {
+        labels,
+        summaries,
+        groups: vec![SampleSumsForGroupByValues { group: vec![annotation], sums }],
+    }
 }
 
 #[test]

@@ -20,7 +20,7 @@ struct Age {
 /// Returns the number of memory samples that the function under test holds.
 type Habit = fn(&Age) -> f64;
 
-fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
+fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, MemoryOrGoroutineLeak)> {
     let mut dice = Dice::new(seed);
     let mut storage = Storage::default();
     let traffic = dice.traffic(CELLS);
@@ -53,7 +53,7 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)>
     judge_leaks(&storage)
 }
 
-pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, Leak)> {
+pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, MemoryOrGoroutineLeak)> {
     let Ok(plan) = LeakCheckPlan::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
     let sites = |(part, pushes): &(ProfileSelection, u64)| find_leak_sites(&storage.tree(part), *pushes);
     let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();

@@ -25,7 +25,7 @@ fn find_outliers(seed: u64, pods: usize, oddity: Oddity) -> Vec<(String, String)
             );
         }
     }
-    let outliers = super::find_outliers(&storage.fleet(600.0), &|part| storage.tree(part));
+    let outliers = super::find_cpu_outlier_processes(&storage.fleet(600.0), &|part| storage.tree(part));
     outliers.into_iter().map(|outlier| (outlier.process, outlier.function)).collect()
 }
 

@@ -25,7 +25,10 @@ fn release(old: &str, new: &str) -> (Rollout, Vec<String>) {
         }
     }
     let RegressionSearch { mut rollouts, regressions, .. } = search(&storage, cell, Vec::new());
-    (rollouts.pop().unwrap(), regressions.iter().map(|it| it.describe(MeasuredResource::Cpu, 1.0).1).collect())
+    (
+        rollouts.pop().unwrap(),
+        regressions.iter().map(|it| it.compute_growth_and_description(MeasuredResource::Cpu, 1.0).1).collect(),
+    )
 }
 
 #[test]

@@ -73,7 +73,7 @@ pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regressi
         regressions,
         rollouts: Vec::new(),
     };
-    search.run(&fleet, &|part| storage.tree(part));
+    search.search_all_environments(&fleet, &|part| storage.tree(part));
     search
 }
 
@@ -133,10 +133,10 @@ fn regressions_are_led_by_their_function() {
 #[test]
 fn the_size_is_measured_and_goes_away_with_the_cost() {
     let lasting = lead(1, 6, 30_000.0, |stack, _, _| scale(stack, stack == TARGET, 2.0)).unwrap();
-    let (growth, _) = lasting.describe(MeasuredResource::Cpu, 1.0);
-    assert!(lasting.is_open() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
+    let (growth, _) = lasting.compute_growth_and_description(MeasuredResource::Cpu, 1.0);
+    assert!(lasting.is_still_present() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
     let gone = lead(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0)).unwrap();
-    assert!(!gone.is_open(), "{gone:?}");
+    assert!(!gone.is_still_present(), "{gone:?}");
     let growth = CostGrowth { actual: 1.3, expected: 1.0 };
     assert_eq!(
         growth.describe(MeasuredResource::Cpu, "0.130 cores"),

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::Format;
+use crate::ProfileFileFormat;
 use crate::shown::{decode_any_format, own_costs, render_file};
 
 const NODES: &str =
@@ -83,5 +83,5 @@ proptest! {
 
 #[test]
 fn fuzz_chrome_trace() {
-    crate::recorded::fuzz(Format::ChromeTrace, "chrome", &[format!("[{}]", events()).as_bytes()]);
+    crate::recorded::fuzz(ProfileFileFormat::ChromeTrace, "chrome", &[format!("[{}]", events()).as_bytes()]);
 }

@@ -45,33 +45,36 @@ fn count_work(fleet: Fleet) -> usize {
     let mut whole = Tree::new();
     for (service, day) in (0..fleet.services).flat_map(|service| (0..fleet.days).map(move |day| (service, day))) {
         let tree = partition(service, day, fleet.stacks);
-        members[day % MEMBERS].push(SourceTree::from(&tree));
+        members[day % MEMBERS].push(CallTreeOfDataSource::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(CompleteTreeConditions { bytes_max: fleet.offer_bytes, ..CompleteTreeConditions::default() });
-    let mut demand = TopKRequest::for_first_round(MAX_NODES);
+    let offer = Some(ConditionsForSendingCompleteTrees {
+        bytes_max: fleet.offer_bytes,
+        ..ConditionsForSendingCompleteTrees::default()
+    });
+    let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
     for _ in 0..3 {
-        let mut all = TreeSet::default();
+        let mut all = CallTreeSet::default();
         for trees in &members {
-            let mut own = TreeSet::new(TopKRequest { whole: offer.clone(), ..demand.clone() });
+            let mut own = CallTreeSet::new(HeaviestNodesRequest { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
             let received = match own.prune_to_requested_nodes() {
-                PrunedTreeSet::Top(top) => vec![SourceTree::from(&top)],
+                PrunedTreeSet::Top(top) => vec![CallTreeOfDataSource::from(&top)],
                 PrunedTreeSet::Trees(trees, _) => trees,
                 PrunedTreeSet::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
-            sent += received.iter().map(SourceTree::len).sum::<usize>();
+            sent += received.iter().map(CallTreeOfDataSource::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));
         }
-        match GlobalTopK::find([all], MAX_NODES, &demand) {
-            TopKOutcome::Exact(top_k) => {
+        match HeaviestNodesOfAllServers::find([all], MAX_NODES, &demand) {
+            TopKSearchOutcome::Exact(top_k) => {
                 assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(MAX_NODES))), "{fleet:?}");
                 return VISITS.get() + sent;
             }
-            TopKOutcome::NeedsAnotherRound(next) => demand = next,
-            TopKOutcome::NeedsWholeTrees => break,
+            TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
+            TopKSearchOutcome::NeedsWholeTrees => break,
         }
     }
     panic!("three rounds do not decide {fleet:?}");

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_analysis::reading::{ProcessPushes, PushPeriod};
+use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory};
 use flamelake_model::label_name;
 use flamelake_promql::{EvaluationTimes, TimedValue};
 
@@ -41,8 +41,8 @@ struct Span {
 }
 
 impl Span {
-    fn of(period: &PushPeriod) -> Self {
-        let PushPeriod { first_ms, last_ms, sum, .. } = *period;
+    fn of(period: &ConsecutivePushes) -> Self {
+        let ConsecutivePushes { first_ms, last_ms, sum, .. } = *period;
         // If the profiles have no duration, their value is not extrapolated. It is assigned to the time from the first push to the last.
         let is_timed = period.represented_duration_ms() > 0;
         let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
@@ -91,13 +91,13 @@ impl Spans {
     /// A profile arrives only after it has ended, so every graph would drop near the present. To avoid that, the last period of a process
     /// is extended until its next profile is overdue. It is not extended if the process has sent only one profile, or if a new process of
     /// the service has replaced it.
-    pub(super) fn new(processes: &[ProcessPushes], now_ms: i64) -> Self {
+    pub(super) fn new(processes: &[ProcessPushHistory], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
             let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
             *newest = process.periods.first().map_or(*newest, |period| period.first_ms.max(*newest));
         }
-        let spans = |process: &ProcessPushes| {
+        let spans = |process: &ProcessPushHistory| {
             let mut spans: Vec<Span> = process.periods.iter().map(Span::of).collect();
             if let (Some(span), Some(period)) = (spans.last_mut(), process.periods.last()) {
                 let duration_ms = period.duration_ns / 1_000_000 / period.pushes.max(1) as i64;
@@ -141,7 +141,7 @@ impl Spans {
     }
 }
 
-fn service_of(process: &ProcessPushes) -> &str {
+fn service_of(process: &ProcessPushHistory) -> &str {
     process.labels.value_or_empty(label_name::SERVICE_NAME)
 }
 
@@ -284,8 +284,10 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::reading::{self, ReadingQueryParams, Readings};
-    use flamelake_model::coverage::{GroupSumsByPushSummary, ProcessPushCoverage, PushCoverage, PushSummary};
+    use flamelake_analysis::reading::{self, AggregatedProfileValues, ProfileAggregationParams};
+    use flamelake_model::coverage::{
+        ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, SampleSumsForGroupByValues,
+    };
     use flamelake_model::process::SampleLabelNames;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
 
@@ -295,32 +297,35 @@ mod tests {
     const LATER: i64 = 100_000;
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
-    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessPushCoverage {
+    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessPushTimesAndSums {
         let summaries = (start..end)
             .step_by(interval as usize)
-            .map(|at| PushSummary::from_push(at * 1000, duration * 1_000_000_000));
-        let summaries: Vec<PushSummary> = summaries.collect();
+            .map(|at| ConsecutivePushesSummary::from_push(at * 1000, duration * 1_000_000_000));
+        let summaries: Vec<ConsecutivePushesSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
-        ProcessPushCoverage {
+        ProcessPushTimesAndSums {
             labels: Labels::default(),
             summaries,
-            groups: vec![GroupSumsByPushSummary { group: Vec::new(), sums }],
+            groups: vec![SampleSumsForGroupByValues { group: Vec::new(), sums }],
         }
     }
 
-    fn read_coverage(processes: &[ProcessPushCoverage]) -> Readings {
-        let scope = ReadingQueryParams {
+    fn read_coverage(processes: &[ProcessPushTimesAndSums]) -> AggregatedProfileValues {
+        let scope = ProfileAggregationParams {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: reading::TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),
             sample_labels: SampleLabelNames::default(),
         };
-        Readings::new(vec![PushCoverage { processes: processes.to_vec(), ..PushCoverage::new(1) }], scope)
+        AggregatedProfileValues::new(
+            vec![PushTimesAndSums { processes: processes.to_vec(), ..PushTimesAndSums::new(1) }],
+            scope,
+        )
     }
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
     fn rates(
-        processes: &[ProcessPushCoverage],
+        processes: &[ProcessPushTimesAndSums],
         ends: EvaluationTimes,
         window: i64,
         now: i64,
@@ -339,7 +344,7 @@ mod tests {
         amounts.into_iter().map(|(_, amount)| amount / (window * 1000) as f64).collect()
     }
 
-    fn rate(processes: &[ProcessPushCoverage], end: i64, window: i64, now: i64) -> Option<f64> {
+    fn rate(processes: &[ProcessPushTimesAndSums], end: i64, window: i64, now: i64) -> Option<f64> {
         rates(processes, EvaluationTimes::single(end * 1000), window, now, 1).first().copied()
     }
 
@@ -382,7 +387,7 @@ mod tests {
     #[test]
     fn a_profile_without_a_duration_counts_at_its_own_time() {
         let mut mixed = process(0, 120, 60, 60);
-        mixed.summaries[1] = PushSummary::from_push(60_000, 0);
+        mixed.summaries[1] = ConsecutivePushesSummary::from_push(60_000, 0);
         let mixed = [mixed];
         assert_eq!([59, 60, 70].map(|end| rate(&mixed, end, 10, LATER)), [Some(1.0), Some(7.0), None]);
     }
