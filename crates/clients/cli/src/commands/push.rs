@@ -157,7 +157,7 @@ impl PushInput {
     /// file name from which the label `__name__` is derived. Returns `None` if the file's format does not allow subtraction.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
         match self.push.format.or_else(|| ProfileFileFormat::detect(&plain).ok())? {
-            CliOutputFormat::Pprof => Some((path.to_owned(), plain)),
+            ProfileFileFormat::Pprof => Some((path.to_owned(), plain)),
             format => text_counters::as_pprof(format, &plain, PROFILE_BYTES_MAX as usize)
                 .map(|(name, pprof)| (name.into(), pprof)),
         }
@@ -176,7 +176,7 @@ impl PushInput {
         let (bytes, plain) = self.read()?;
         let format = self.push.format.map_or_else(|| detect_format(&plain), Ok)?;
         let (request, note) = match format {
-            _ if format == CliOutputFormat::Pprof || self.treatment != Treatment::Whole => {
+            _ if format == ProfileFileFormat::Pprof || self.treatment != Treatment::Whole => {
                 let (path, plain) =
                     self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
@@ -188,7 +188,7 @@ impl PushInput {
             format => (Request::Post(wire::post(&self.push, format, &bytes, plain)?), None),
         };
         if self.push.label(label_name::SERVICE_NAME).is_none()
-            && !matches!(format, CliOutputFormat::Otlp | CliOutputFormat::OtlpJson)
+            && !matches!(format, ProfileFileFormat::Otlp | ProfileFileFormat::OtlpJson)
         {
             print_to_stderr(&format!(
                 "note: {} is stored as unknown_service: name it with --label service_name=NAME",
@@ -197,7 +197,7 @@ impl PushInput {
         }
         if self.push.kind.is_some()
             && !self.is_found
-            && format != CliOutputFormat::Pprof
+            && format != ProfileFileFormat::Pprof
             && wire::kind(&self.push, format)?.is_none()
         {
             print_to_stderr(&format!(
@@ -288,7 +288,7 @@ fn print_dry_run(sources: &[PushInput]) -> anyhow::Result<()> {
             Some(format) => {
                 profiles += 1;
                 print_to_stdout(&format!("would push {path} ({}){labels}\n", format.name()))?;
-                if format == CliOutputFormat::Pprof
+                if format == ProfileFileFormat::Pprof
                     && source.path.is_file()
                     && let Ok((_, Some(note))) = source.treat(&read(&source.path)?.1)
                 {

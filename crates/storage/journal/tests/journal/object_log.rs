@@ -74,7 +74,7 @@ async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     let error = epochs[0].seal_and_return_last_segment_number().await.unwrap_err();
     let expected = format!("log/{}/{:020}", epochs[0].log_name(), 3);
     let error = flamelake_runtime::format_error_chain(&error);
-    assert!(error.contains(&expected) && error.contains("but does not have the object"), "{error}");
+    assert!(error.contains(&expected) && error.contains("although the object does not exist"), "{error}");
     faults.clear();
     assert_eq!(
         epochs[0].seal_and_return_last_segment_number().await.unwrap(),

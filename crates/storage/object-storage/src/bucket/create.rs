@@ -79,6 +79,6 @@ mod tests {
         assert_eq!(bucket.put_if_absent("a", "second".into()).await.unwrap(), PutOutcome::AlreadyExists);
         assert_eq!(bucket.get("a").await.unwrap(), "first");
         let error = format_error_chain(&bucket.put_if_absent("b", "never".into()).await.unwrap_err());
-        assert!(error.contains("but does not have the object"), "{error}");
+        assert!(error.contains("although the object does not exist"), "{error}");
     }
 }

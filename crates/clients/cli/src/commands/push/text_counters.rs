@@ -14,7 +14,7 @@ pub(super) fn as_pprof(format: ProfileFileFormat, plain: &Bytes, bytes_max: usiz
 
 /// Converts a text profile of Go or jemalloc, cumulative or not, and returns its labels and its pprof.
 pub(crate) fn convert(format: ProfileFileFormat, plain: &Bytes, bytes_max: usize) -> Option<(PushSeries, Bytes)> {
-    if !matches!(format, CliOutputFormat::GoText | CliOutputFormat::Jemalloc) {
+    if !matches!(format, ProfileFileFormat::GoText | ProfileFileFormat::Jemalloc) {
         return None;
     }
     let app = AppName::parse("push").ok()?;

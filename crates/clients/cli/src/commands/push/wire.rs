@@ -60,10 +60,12 @@ pub(super) fn post(push: &Push, format: ProfileFileFormat, file: &Bytes, plain: 
     let (path, content_type, answer) = match format {
         // An OTLP file contains its own labels and times, and goes to the OTLP route. If the user overrides them with flags, the file goes
         // to `/ingest` like the other formats.
-        CliOutputFormat::Otlp if is_plain(push) => {
+        ProfileFileFormat::Otlp if is_plain(push) => {
             (OTLP_PATH.to_owned(), "application/x-protobuf", ResponseFormat::Protobuf)
         }
-        CliOutputFormat::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json),
+        ProfileFileFormat::OtlpJson if is_plain(push) => {
+            (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json)
+        }
         _ => (ingest_path(push, format)?, "application/octet-stream", ResponseFormat::Ingest),
     };
     let body = match plain.len() {
@@ -92,7 +94,7 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
     // For these formats, the server reads a suffix such as `.cpu` as the kind of profile. It would therefore misread a service that is
     // named `shop.cpu`.
     let is_misleading =
-        matches!(format, CliOutputFormat::Speedscope | CliOutputFormat::Pstats | CliOutputFormat::Callgrind)
+        matches!(format, ProfileFileFormat::Speedscope | ProfileFileFormat::Pstats | ProfileFileFormat::Callgrind)
             && kind.is_none()
             && ends_in_kind();
     // The application name in the `name` parameter allows fewer characters than a label value. If the service name cannot be used there,
@@ -133,10 +135,10 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
 pub(super) fn kind(push: &Push, format: ProfileFileFormat) -> anyhow::Result<Option<&str>> {
     let given = push.kind.as_deref();
     let kind = match format {
-        CliOutputFormat::Folded | CliOutputFormat::Lines | CliOutputFormat::Tree | CliOutputFormat::Trie => {
+        ProfileFileFormat::Folded | ProfileFileFormat::Lines | ProfileFileFormat::Tree | ProfileFileFormat::Trie => {
             given.or(Some("cpu"))
         }
-        CliOutputFormat::Speedscope | CliOutputFormat::Pstats | CliOutputFormat::Callgrind => given,
+        ProfileFileFormat::Speedscope | ProfileFileFormat::Pstats | ProfileFileFormat::Callgrind => given,
         _ => None,
     };
     if let Some(unknown) = kind.filter(|kind| !is_profile_type_suffix(kind)) {
@@ -227,14 +229,14 @@ mod tests {
     #[test]
     fn what_a_format_does_not_say_stands_in_the_query() {
         for (labels, format, wanted) in [
-            (&[("service_name", "a")][..], CliOutputFormat::Folded, "a.wall{service_name=a}&format=folded"),
-            (&[("service_name", "a"), ("k", "v w")], CliOutputFormat::Jfr, "a{service_name=a,k=v+w}&format=jfr"),
-            (&[("service_name", "ö")], CliOutputFormat::Trie, "push.wall{service_name=ö}&format=trie"),
-            (&[], CliOutputFormat::Speedscope, "unknown_service.wall{}&format=speedscope"),
-            (&[("service_name", "a")], CliOutputFormat::Otlp, "a{service_name=a}&format=otlp"),
+            (&[("service_name", "a")][..], ProfileFileFormat::Folded, "a.wall{service_name=a}&format=folded"),
+            (&[("service_name", "a"), ("k", "v w")], ProfileFileFormat::Jfr, "a{service_name=a,k=v+w}&format=jfr"),
+            (&[("service_name", "ö")], ProfileFileFormat::Trie, "push.wall{service_name=ö}&format=trie"),
+            (&[], ProfileFileFormat::Speedscope, "unknown_service.wall{}&format=speedscope"),
+            (&[("service_name", "a")], ProfileFileFormat::Otlp, "a{service_name=a}&format=otlp"),
             (
                 &[("k", "b,c}"), ("l", " "), ("m", r#""\""#)],
-                CliOutputFormat::Jfr,
+                ProfileFileFormat::Jfr,
                 r#"unknown_service{k="b,c}",l=" ",m="\"\\\""}&format=jfr"#,
             ),
         ] {
@@ -253,11 +255,11 @@ mod tests {
     #[test]
     fn a_speedscope_file_says_itself_what_it_measures() {
         for (service, format, wanted) in [
-            ("a", CliOutputFormat::Speedscope, "a{"),
-            ("a.cpu", CliOutputFormat::Speedscope, "push{"),
-            ("a.b", CliOutputFormat::Speedscope, "a.b{"),
-            ("a", CliOutputFormat::Folded, "a.cpu{"),
-            ("a.wall", CliOutputFormat::Folded, "a.wall.cpu{"),
+            ("a", ProfileFileFormat::Speedscope, "a{"),
+            ("a.cpu", ProfileFileFormat::Speedscope, "push{"),
+            ("a.b", ProfileFileFormat::Speedscope, "a.b{"),
+            ("a", ProfileFileFormat::Folded, "a.cpu{"),
+            ("a.wall", ProfileFileFormat::Folded, "a.wall.cpu{"),
         ] {
             let push = Push::for_current_profile(Path::new("x"), service, Target::default());
             let post = post(&push, format, &Bytes::new(), Bytes::new()).unwrap();
@@ -268,7 +270,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_said_is_refused() {
-        let told = path(&[("__name__", "x")], CliOutputFormat::Jfr).unwrap_err();
+        let told = path(&[("__name__", "x")], ProfileFileFormat::Jfr).unwrap_err();
         assert_eq!(told, "the label __name__ is only for pprof files: use --kind to specify what a jfr file measures");
     }
 
@@ -276,9 +278,9 @@ mod tests {
     fn an_unknown_kind_is_no_cpu_time() {
         let push =
             Push { kind: Some("heap".to_owned()), ..Push::for_current_profile(Path::new("x"), "a", Target::default()) };
-        let error = post(&push, CliOutputFormat::Folded, &Bytes::new(), Bytes::new()).unwrap_err().to_string();
+        let error = post(&push, ProfileFileFormat::Folded, &Bytes::new(), Bytes::new()).unwrap_err().to_string();
         assert!(error.starts_with("--kind \"heap\" is unknown: folded files measure cpu, wall"), "{error}");
-        assert!(post(&push, CliOutputFormat::Jfr, &Bytes::new(), Bytes::new()).is_ok());
+        assert!(post(&push, ProfileFileFormat::Jfr, &Bytes::new(), Bytes::new()).is_ok());
     }
 
     #[test]

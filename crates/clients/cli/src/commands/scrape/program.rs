@@ -265,7 +265,7 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
     let damaged = |error: String| FetchError::Failed(format!("the program sent a damaged profile: {error}"));
     let plain = decompress(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
     let plain = match ProfileFileFormat::detect(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
-        CliOutputFormat::Pprof => plain,
+        ProfileFileFormat::Pprof => plain,
         other => match convert(other, &plain, RESPONSE_BYTES_MAX) {
             Some((_, pprof)) => pprof,
             None => {

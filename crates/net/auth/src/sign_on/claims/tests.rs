@@ -62,7 +62,7 @@ fn an_unverified_address_is_not_a_group() {
             assert_eq!(outcome(claim, person(flag)), "ann@example.org");
         }
         for flag in [json!(false), json!("false"), json!(null)] {
-            assert!(outcome(claim, person(flag)).contains("the provider has not verified it"), "{claim}");
+            assert!(outcome(claim, person(flag)).contains("provider has not verified it"), "{claim}");
         }
     }
     assert_eq!(outcome("email", json!({"email": "ann@example.org"})), "ann@example.org");
