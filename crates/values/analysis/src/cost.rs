@@ -29,7 +29,7 @@ impl SampleCost {
         self.sum == 0 && self.value == 0.0
     }
 
-    /// Converts the cost to an [`CostWithShareOfTotal`], which includes its share of `total_cost`.
+    /// Converts the cost to a [`CostWithShareOfTotal`], which includes its share of `total_cost`.
     pub fn to_amount_with_share(self, total_cost: &AggregatedProfileValue) -> CostWithShareOfTotal {
         CostWithShareOfTotal::new(self.sum, self.value, total_cost)
     }

@@ -104,8 +104,8 @@ impl FunctionCostTable {
         Ranking { rows: ranked.iter().map(row).collect(), found }
     }
 
-    /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0; [`add_service_counts_to_rows`]
-    /// fills it.
+    /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0;
+    /// [`add_service_counts_to_rows`] fills it.
     pub fn rank_packages(&self, max_rows: usize, total_cost: &AggregatedProfileValue) -> Ranking<PackageRow> {
         let mut packages: BTreeMap<&str, SampleCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {

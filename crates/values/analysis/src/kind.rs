@@ -165,7 +165,8 @@ pub struct MeasurementKind {
     pub types: Vec<String>,
 }
 
-/// Groups profile type IDs by what they measure, such as CPU time or memory in use. The most common kinds of measurement come first.
+/// Groups profile type IDs by what they measure, such as CPU time or memory in use. The well-known kinds of measurement come first, in a
+/// fixed order.
 pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKind> {
     let mut kinds: BTreeMap<Measurement<'_>, Vec<String>> = BTreeMap::new();
     for id in profile_types {

@@ -17,6 +17,7 @@ pub(crate) fn sign(value: f64) -> &'static str {
 }
 
 /// Formats the absolute value of a fraction as a percentage, such as `30 %`. Values below 10 % get one decimal, as in `3.6 %`.
+/// A trailing `.0` is left out.
 pub(crate) fn format_percent(fraction: f64) -> String {
     let percent = fraction.abs() * 100.0;
     let text = if percent < 10.0 { format!("{percent:.1}") } else { format!("{percent:.0}") };

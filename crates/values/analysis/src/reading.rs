@@ -164,8 +164,8 @@ struct Cohort {
 /// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of the [`Cohort`]s that they belong to.
 #[derive(Debug, Default)]
 struct GroupTally {
-    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::processes`. The second
-    /// selects an entry in that process's `groups`.
+    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::processes`.
+    /// The second selects an entry in that process's `groups`.
     members: Vec<(usize, usize)>,
     cohorts: BTreeSet<usize>,
 }
@@ -334,7 +334,7 @@ impl AggregatedProfileValues {
     }
 
     /// Whether some of the processes are pools. A pool is a precomputed sum over many similar processes, which is treated as one process.
-    /// Only rates can be computed from pools, and a [`EqualWeightProfiles`] cannot select individual processes within a pool.
+    /// Only rates can be computed from pools, and an [`EqualWeightProfiles`] cannot select individual processes within a pool.
     pub fn has_sums_over_multiple_processes(&self) -> bool {
         self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
     }

@@ -41,8 +41,8 @@ struct Attachments<'a> {
     labels: Option<&'a [u8]>,
 }
 
-/// Decodes a request body in the `declared_format` format. If the body is clearly in another format, the
-/// detected format is used instead.
+/// Decodes a request body in `declared_format`. If no format is declared, or the body is clearly in another format, the detected format is
+/// used instead.
 ///
 /// # Errors
 /// See [`FormatError`].

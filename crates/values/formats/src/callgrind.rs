@@ -29,7 +29,7 @@ pub(crate) fn is_recognised(text: &str) -> bool {
         && memchr::memmem::find(text.as_bytes(), b"fn=").is_some()
 }
 
-/// Decodes a callgrind file into one series per event, which is callgrind's term for a measured quantity.
+/// Decodes a callgrind file into one series per event.
 pub(crate) fn series(
     text: &str,
     source: &IngestQueryParams,

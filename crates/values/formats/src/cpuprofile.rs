@@ -54,7 +54,7 @@ struct Node<'a> {
     hit_count: Option<Number>,
     /// How often each line of the function was hit.
     position_ticks: Option<Vec<LineTicks>>,
-    /// The bytes that this node allocated. Only heap profiles have this field.
+    /// The live bytes that this node allocated. Only heap profiles have this field.
     self_size: Option<Number>,
     children: Option<Vec<Integer<i64>>>,
     parent: Option<Integer<i64>>,

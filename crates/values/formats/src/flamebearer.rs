@@ -40,7 +40,8 @@ struct Metadata {
     sample_rate: i64,
 }
 
-/// Decodes a flamebearer document (a flame graph as JSON) into one series. The profile type is taken from the document's metadata.
+/// Decodes a flamebearer document (a flame graph as JSON) into one series. The sample type and its unit are taken from the document's
+/// metadata.
 pub(crate) fn series(
     text: &str,
     source: &IngestQueryParams,

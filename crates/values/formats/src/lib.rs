@@ -212,7 +212,7 @@ pub enum FormatError {
         "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the application name in .cpu, .wall, .inuse_space or another suffix listed in docs/ingest.md"
     )]
     UnknownType(String),
-    /// The body is an OTLP export. The caller passes it to [`otlp::decode_profile_body`] with its memory budget.
+    /// The body is an OTLP export. The caller passes it to [`otlp::decode_export_request`] with its memory budget.
     #[error("OTLP profiles go to /v1development/profiles: the body is an OTLP export, so send it to that endpoint")]
     Otlp {
         /// The decompressed body.

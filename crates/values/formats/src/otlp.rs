@@ -75,8 +75,8 @@ fn read(raw: &UndecodedExportRequest, is_newest: bool, budget: &impl MemoryBudge
 /// Decodes a request that could be in either opentelemetry-proto 1.10 or 1.9. Field 2 of a sample holds attribute indexes in 1.10, but
 /// values in 1.9.
 ///
-/// A request's dictionary contains only attributes that are used. If no mapping, location or profile refers to some attribute, a sample
-/// must refer to it, so the request is 1.10.
+/// A request's dictionary contains only attributes that are used. If some attribute is not used by any mapping, location or profile, a
+/// sample must refer to it, so the request is 1.10.
 fn decode_ambiguous(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
     match decode_newest(raw, budget) {
         Ok(export) if are_attributes_used_elsewhere(&export) => older::v1_9(raw, budget).or(Ok(export)),

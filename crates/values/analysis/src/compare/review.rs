@@ -313,7 +313,7 @@ impl<'a> Review<'a, '_> {
             unexplained >= WORK_NOTED && change >= SUSPECT_SHARE * unexplained
         };
         // The server's background check links each regression that it finds to a comparison like this one. A user who follows the link must
-        // see the function, so mention every function that the background check could report.
+        // see the function, so list every function that the background check could report.
         let reportable = match self.contrast {
             Some((contrast, _)) if !found.same_load => contrast.list_reportable(),
             _ => Vec::new(),

@@ -147,7 +147,7 @@ impl Comparison {
         growth + &caveat
     }
 
-    /// Returns a sentence that explains why the growth named in the summary is not a regression.
+    /// Returns a sentence that explains why the growth named in the summary is not a regression, or that the release has none.
     fn state_pass(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
         if self.is_uncorrected_for_traffic() {
             return None;
@@ -259,8 +259,8 @@ impl Comparison {
         if has_wide_work && (self.tested == 0 || named.is_empty()) {
             return None;
         }
-        // Omit the sentence about the change in cost, because the summary has a better one about the suspected regression. That sentence
-        // names a function of the application. The omitted one would name only the library functions that it calls.
+        // Omit the sentence about the change in cost. The sentence about the suspected regression is better, because it names a function of
+        // the application. The omitted one would name only the library functions that it calls.
         if self.suspicion.is_some() && (self.is_uncorrected_for_traffic() || self.tested == 0) {
             return None;
         }

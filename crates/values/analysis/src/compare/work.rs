@@ -106,8 +106,7 @@ pub(super) struct Work<'a> {
     pub(super) controls: Vec<usize>,
 }
 
-/// Estimates how the traffic changed from the baseline to the candidate. It measures the growth of all call paths except those of the
-/// largest regression.
+/// Estimates how the traffic changed from the baseline to the candidate. It leaves out the call paths of the largest regression.
 struct ControlReader<'a> {
     table: &'a ComparisonTable,
     evidence: &'a WorkEvidence<'a>,

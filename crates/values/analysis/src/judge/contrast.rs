@@ -39,7 +39,7 @@ const PROCESS_NOISE: f64 = 0.07;
 /// estimate.
 const GENEROUS: f64 = 0.8;
 /// A regression must be lasting and widespread. Each period of the candidate's time range must show at least this fraction of the
-/// function's overall growth. So must three out of four processes.
+/// function's overall growth. So must three out of four of the processes that were read.
 pub(crate) const SHOWN_FRACTION_MIN: f64 = 1.0 / 3.0;
 /// The candidate's time is cut into this many periods, to check that a growth lasts.
 pub(crate) const PERIOD_COUNT: usize = 3;
@@ -69,8 +69,8 @@ pub(crate) enum ContrastPurpose {
     Drift,
     /// One process is compared with its peers.
     Outlier,
-    /// A user has requested the comparison. Its verdict comes from separate t-tests. This module only finds the largest regression for it,
-    /// so that the regressed function can be excluded from the estimate of the traffic.
+    /// A user has requested the comparison. Its verdict comes from separate t-tests. The test in this module finds the largest regression
+    /// for it, so that the regressed function can be excluded from the estimate of the traffic.
     Comparison { same_load: bool },
 }
 
@@ -87,8 +87,8 @@ struct Bar {
 
 const EARLY: Bar = Bar { of_total: 0.06, of_function: 0.5, errors: STANDARD_ERRORS_MIN };
 const RELEASE: Bar = Bar { of_total: 0.0, of_function: 0.15, errors: STANDARD_ERRORS_MIN };
-/// The lowest thresholds at which the background check for findings reports anything. A comparison that a user requests mentions every
-/// growth that passes them.
+/// The lowest thresholds at which the background check for findings reports anything. A comparison that a user requests can mention a
+/// growth that passes them as a suspected regression.
 const LOWEST: Bar = Bar { errors: STANDARD_ERRORS_MIN - 1.0, ..RELEASE };
 
 impl ContrastPurpose {

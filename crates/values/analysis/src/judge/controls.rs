@@ -15,8 +15,8 @@ use super::noise::{MEDIAN_SQUARE, ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, quanti
 /// request has at most about [`BUNDLES_MAX`] of them.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
-/// The number of samples that each group of call paths should have in the smaller of the baseline and the candidate. With fewer, many
-/// groups have no samples by chance and are dropped. The remaining groups would then overstate the traffic.
+/// The number of samples that each group of call paths should have in the baseline or the candidate, whichever has fewer samples. With
+/// fewer, many groups have no samples by chance and are dropped. The remaining groups would then overstate the traffic.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
 /// The number of groups that the call paths of a very small profile are still cut into. To reach this number, a group may have fewer than
 /// [`SHORT_SIDE_SAMPLES`] samples.

@@ -29,8 +29,8 @@ const ALIKE: f64 = 0.9;
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
-/// An application function is blamed for the growth of a library if its calls have at least this fraction of that growth. One half would be
-/// too low: if two callers grew equally, one of them exceeds half by chance.
+/// An application function is blamed for the growth of a library if its calls have more than this fraction of that growth. One half would
+/// be too low: if two callers grew equally, one of them exceeds half by chance.
 const CALLER_SHARE_MIN: f64 = 2.0 / 3.0;
 /// A caller counts as large if its expected cost is more than this many times its additional cost. Blaming such a caller would say little
 /// about which code changed.
@@ -268,7 +268,8 @@ impl<'a> LeadFinder<'a, '_> {
     ///
     /// If a library became slower for all its callers, there is no such caller.
     fn find_own_caller(&self, excess: &CostColumn) -> Option<&'a Function> {
-        // For each node, its nearest caller in application code. The value 0 (the root) means that the node has no such caller.
+        // For each node, the node itself if it is application code, or else its nearest caller that is. The value 0 means that there is no
+        // such caller.
         let mut owners = vec![0; self.call_paths.count_nodes()];
         // Parents are numbered before their children, so one pass finds each node's nearest caller in application code.
         for node in 1..owners.len() {

@@ -10,8 +10,8 @@ use super::kinds::WorkKind;
 /// `STANDARD_ERRORS_MIN` standard errors of sampling noise.
 const FACTOR: f64 = 1.25;
 const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// If most code of one kind of request has vanished, as after a rename, the traffic of that kind cannot be estimated. Its growth factor is
-/// then assumed to be that of the total cost, multiplied by this value.
+/// If more than three quarters of the cost of one kind of request has vanished, as after a rename, its traffic cannot be estimated. Its
+/// growth factor is then assumed to be that of the total cost, multiplied by this value.
 const UNKNOWN_GROWTH: f64 = 2.5;
 /// A new callee may contain code that was extracted from its caller. Up to this fraction of the caller's self cost is assumed to have moved
 /// in that way, because so small a drop cannot be detected.

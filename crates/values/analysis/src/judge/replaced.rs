@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use super::call_paths::{CallPaths, CostColumn, join_ranges};
 
-/// Threshold for treating a call path as absent from the baseline or from the candidate. Its share of the cost there must be less than this
-/// fraction of its share in the other one.
+/// Threshold for treating a call path as absent from the baseline or from the candidate. For example, a path is absent from the baseline if
+/// its share of the cost there is less than this fraction of its share in the candidate.
 const TRACE: f64 = 0.02;
 /// A rarely sampled call path can be missing from the baseline or from the candidate by pure chance. A missing path counts as really added
 /// or removed only if the probability of such a coincidence is below this value.

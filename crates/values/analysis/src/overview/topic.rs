@@ -65,8 +65,8 @@ impl ServiceOverviewTopic {
     }
 }
 
-/// Returns the kinds of measurement among the profile type IDs in `profile_type_ids`, sorted by topic. If a profile has both a count and
-/// another unit, the count is left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
+/// Returns the kinds of measurement among `profile_type_ids`, sorted by topic. If a profile has both a count and another unit, the count is
+/// left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
 pub fn list_overview_measurement_kinds(profile_type_ids: &[String]) -> Vec<MeasurementKind> {
     let is_count = |id: &str| sample_unit_of(id) == "count";
     let has_amount = |id: &str| {

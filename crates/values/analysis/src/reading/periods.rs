@@ -8,8 +8,8 @@
 
 use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, ConsecutivePushesSummary};
 
-/// A gap between two pushes that is longer than this always counts as a pause, even if such gaps occur regularly. The value allows for one
-/// scrape per hour.
+/// A gap between two pushes that is longer than this is never taken for the regular push interval, even if such gaps recur. The value
+/// allows for one scrape per hour.
 const HOLD_MAX_MS: i64 = 75 * 60_000;
 /// Two gaps between pushes count as the same regular interval if they differ by at most this factor, which allows for
 /// one missed push.
@@ -91,8 +91,8 @@ impl ConsecutivePushes {
     }
 }
 
-/// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. The second field is set if a
-/// sampling rule drops some of its profiles.
+/// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. Each [`ConsecutivePushesSummary`]
+/// describes one *batch* of pushes. The second field is set if a sampling rule drops some of its profiles.
 struct Rhythm<'a>(&'a [ConsecutivePushesSummary], Option<Sampled>);
 
 /// Estimated gaps between the stored pushes of a process, when a sampling rule drops some of its profiles at random. One gap then does not
@@ -122,20 +122,18 @@ impl Sampled {
 }
 
 impl Rhythm<'_> {
-    /// Returns the mean time between the consecutive pushes that the [`ConsecutivePushesSummary`] at index `at` describes, in milliseconds. Returns
-    /// `None` if it describes only one push.
+    /// Returns the mean time between the pushes of the batch at index `at`, in milliseconds. Returns `None` if the batch has only one push.
     fn within(&self, at: usize) -> Option<i64> {
         let summary = self.0.get(at).filter(|summary| summary.pushes > 1)?;
         Some((summary.last_ms - summary.first_ms) / (summary.pushes - 1) as i64)
     }
 
-    /// Returns the time between two batches of pushes, in milliseconds. It is measured from the last push in the [`ConsecutivePushesSummary`] at index
-    /// `at` to the first push in the next one.
+    /// Returns the time from the last push of the batch at index `at` to the first push of the next batch, in milliseconds.
     fn after(&self, at: usize) -> Option<i64> {
         Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
     }
 
-    /// Whether the process kept pushing without a pause between two batches of pushes: the [`ConsecutivePushesSummary`] at index `at`, and the next one.
+    /// Whether the process kept pushing without a pause between the batch at index `at` and the next one.
     fn continues(&self, at: usize) -> bool {
         let Some(gap) = self.after(at) else { return false };
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
@@ -146,23 +144,21 @@ impl Rhythm<'_> {
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
-    /// Estimates the time between the process's pushes, in milliseconds, at the start of the batch of pushes ([`ConsecutivePushesSummary`]) with the
-    /// index `at`.
+    /// Estimates the time between the process's pushes, in milliseconds, at the start of the batch at index `at`.
     fn opening(&self, at: usize) -> Option<i64> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// Estimates the time between the process's pushes, in milliseconds, at the end of the batch of pushes ([`ConsecutivePushesSummary`]) with the index
-    /// `at`. If the batch has only one push, the two previous gaps between batches are considered. The shorter one is used, because the
-    /// longer may include a restart.
+    /// Estimates the time between the process's pushes, in milliseconds, at the end of the batch at index `at`. If the batch has only one
+    /// push, the two previous gaps between batches are considered. The shorter one is used, because the longer may include a restart.
     fn closing(&self, at: usize) -> Option<i64> {
         let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
         self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
     }
 }
 
-/// Computes how much time the pushes of one process represent. It returns one [`ConsecutivePushes`] for each summary of consecutive pushes. The
-/// caller fills in each period's `sum`. No period extends far beyond `range_end_ms`, the end of the queried range.
+/// Computes how much time the pushes of one process represent. It returns one [`ConsecutivePushes`] for each summary of consecutive pushes.
+/// The caller fills in each period's `sum`. No period extends far beyond `range_end_ms`, the end of the queried range.
 ///
 /// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
 /// profiles that followed it.

@@ -66,7 +66,8 @@ impl AggregatedProfileValues {
         self.sums_by_step(&self.total)
     }
 
-    /// Like [`total_sample_sums_by_time_step`](Self::total_sample_sums_by_time_step), but only for the samples whose group-by labels have the values in `group_by_values`.
+    /// Like [`total_sample_sums_by_time_step`](Self::total_sample_sums_by_time_step), but only for the samples whose group-by labels have
+    /// the values in `group_by_values`.
     pub fn group_sample_sums_by_time_step(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
         self.sums_by_step(self.find_group(group_by_values))
     }

@@ -12,14 +12,14 @@ use flamelake_model::process::{PushTimeRangesMs, fingerprint_process};
 
 use super::{AggregatedProfileValues, AggregationMethod, ConsecutivePushes, ProcessPushHistory};
 
-/// Maximum number of weight groups (sets of profiles with about the same weight), because each needs its own query. If there would be more,
-/// the weights within a group may differ by more than usual.
+/// Maximum number of weight groups per profile type, because each needs its own query. If there would be more, the weights within a group
+/// may differ by more than usual.
 const WEIGHT_GROUPS_MAX: usize = 8;
 /// When a rate is computed, profiles are given one common weight if their weights differ by at most this fraction.
 const RATE_TOLERANCE: f64 = 0.02;
-/// Profiles share one weight only if their weights differ by at most this fraction, when a query selects at most [`FEW_PROCESSES`]
-/// processes. An error of this size does not affect the displayed digits. With more processes, the errors cancel out, so the wider
-/// [`RATE_TOLERANCE`] is enough.
+/// If a query selects at most [`FEW_PROCESSES`] processes, profiles share one weight only if their weights differ by at most this fraction.
+/// An error of this size does not affect the displayed digits. With more processes, the errors cancel out, so the wider [`RATE_TOLERANCE`]
+/// is enough.
 const FINE_TOLERANCE: f64 = 0.0005;
 const FEW_PROCESSES: usize = 4;
 /// A process's *rhythm* is how often it pushes, and how long each profile lasts. Two weights or push intervals belong to different rhythms

@@ -29,7 +29,7 @@ use crate::judge::subject::MeasuredResource;
 /// day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
 /// A leak is *steep* if the function's memory grows by this many times the memory of the rest of its process. A steep leak is reported
-/// after [`STEEP_MIN_MS`]. It does not need a whole day of profiles, or evidence from other processes.
+/// after [`STEEP_MIN_MS`]. It does not need 14 hours of profiles, or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
 /// The thresholds for reporting a leak that grows at a moderate speed. They apply to the periods between restarts in which the function's
@@ -42,7 +42,7 @@ const LEVEL_PART: f64 = 0.05;
 /// Limits on the cost of one leak check:
 ///
 /// - `PROCESSES_MAX` limits the processes that are examined.
-/// - `PROBES_MAX` limits the uptimes (periods between restarts) from which snapshots are read.
+/// - `PROBES_MAX` limits the uptimes from which snapshots are read.
 /// - `SUSPECTS_MAX` limits the functions that are examined as possible leaks.
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
@@ -108,7 +108,7 @@ pub struct MemoryOrGoroutineLeak {
     /// How many of the examined processes show the leak, followed by how many were examined. Only processes that were running near the end
     /// of the leak's latest occurrence are counted.
     pub processes: [usize; 2],
-    /// When the leak was first seen: the start of the first uptime (period between restarts) that shows it, in Unix milliseconds.
+    /// When the leak was first seen: the start of the first uptime that shows it, in Unix milliseconds.
     pub since_ms: i64,
     /// The version of the service that was running when the leak was first seen.
     pub version: String,
@@ -214,8 +214,7 @@ impl LeakCheckPlan {
         let mut plan = Self { subject: resource, fleet, usage, window, process_labels, probes: Vec::new(), processes };
         let mut uptimes = plan.cut(|_, point| point.value);
         uptimes.retain(Uptime::is_long);
-        // Prefer the most recent uptimes (periods between restarts), because only they can show a leak from a new release. Among those,
-        // prefer the largest growth.
+        // Prefer the most recent uptimes, because only they can show a leak from a new release. Among those, prefer the largest growth.
         uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
         plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
         if plan.probes.is_empty() { Err(DetectableLeaks::ShortLives) } else { Ok(plan) }
@@ -256,9 +255,8 @@ impl LeakCheckPlan {
         })
     }
 
-    /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime (a
-    /// period between restarts). `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's
-    /// `probes`.
+    /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
+    /// `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
     pub fn choose_possibly_leaking_functions(&self, sites_at_start_middle_end: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in sites_at_start_middle_end {

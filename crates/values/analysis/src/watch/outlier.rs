@@ -19,13 +19,14 @@ use crate::judge::kinds::CostHistory;
 use crate::judge::subject::MeasuredResource;
 
 const PEERS_MIN: usize = 2;
-/// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. It is then
-/// tested over that period. Other processes are tested over their last hour.
+/// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. That whole
+/// period is then reported as the episode. For any other process, the episode is its last hour. The test always covers the last hour of the
+/// episode.
 const OVER_MEDIAN: f64 = 1.5;
 /// The minimum additional CPU use of an outlier, in nanoseconds per second.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
-/// Maximum number of processes that [`find_cpu_outlier_processes`] tests in each of its two passes. The first pass tests processes with unusually high
-/// CPU use, and the second tests any process.
+/// Maximum number of processes that [`find_cpu_outlier_processes`] tests in each of its two passes. The first pass tests processes with
+/// unusually high CPU use, and the second tests any process.
 const CONTRASTS_MAX: usize = 8;
 
 /// An episode in which one process used clearly more CPU than its peers.

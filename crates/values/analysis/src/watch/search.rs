@@ -1,7 +1,7 @@
 //! Searches each environment of a service for the moments at which a function became more expensive. For each moment, it identifies the
 //! coinciding event, such as a release or a restart.
 //!
-//! The profiled time is divided into slices. At every boundary between two slices, a statistical test ([`Contrast`]) compares the profiles
+//! The profiled time is divided into slices. At the boundaries between slices, the statistical test of [`Contrast`] compares the profiles
 //! before and after. If a new version starts at that boundary, the test also decides whether the release passes.
 
 use flamelake_model::{DAY_MS, HOUR_MS};
@@ -249,9 +249,8 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// Returns the time slices that serve as the baseline of a comparison. They are the last hour before `until_ms` in the given stage (the
-    /// period in which one version ran). More time is used if that hour has few samples. If the stage is short, slices of earlier versions
-    /// are added.
+    /// Returns the time slices that serve as the baseline of a comparison. They are the last hour before `until_ms` in the given stage.
+    /// More time is used if that hour has few samples. If the stage is short, slices of earlier versions are added.
     fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
         let cut_ms = self
             .cuts_ms
@@ -304,8 +303,8 @@ impl<'a> Scan<'a> {
         (part >= 0.5).then_some(found)
     }
 
-    /// Searches for sudden increases in cost that did not come with a release. It tries each time slice of the stage (the period in which
-    /// one version ran) as the start of the increase.
+    /// Searches for sudden increases in cost that did not come with a release. It tries each time slice of the stage as the start of the
+    /// increase.
     fn find_steps(&mut self, stage: usize) {
         let timeline = self.timeline;
         let slices = self.timeline.slices_of_stage(stage);

@@ -19,7 +19,7 @@ pub(super) const SIDE_MS: i64 = HOUR_MS;
 /// about this many earlier slices to learn how much costs normally vary. For long time ranges, the slices are made longer, so that there
 /// are at most about four times this many.
 const SLICES: usize = 48;
-/// Maximum number of stages (periods in which one version ran) in a timeline. Older stages are not read, which limits the memory use.
+/// Maximum number of stages in a timeline. Older stages are not read, which limits the memory use.
 const STAGES_MAX: usize = 200;
 /// Maximum number of processes whose stacks are read individually, for each of the two periods that are compared.
 const PROCESSES_MAX: usize = 4;
@@ -39,7 +39,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// Divides the time of these processes into stages (periods in which one version ran), oldest first.
+    /// Divides the time of these processes into stages, oldest first.
     fn list(fleet: &ServiceProcesses) -> Vec<Self> {
         let versions = fleet.versions();
         let mut runs: Vec<(TimeSpan, &str)> =
@@ -119,7 +119,7 @@ pub(super) struct Timeline<'a> {
     pub(super) name: String,
     pub(super) fleet: ServiceProcesses,
     pub(super) stages: Vec<Stage>,
-    /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
+    /// The time slices, sorted by stage and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
     pub(super) call_paths: CallPaths,
     stacks: StackReader<'a>,
@@ -164,8 +164,7 @@ impl<'a> Timeline<'a> {
         self.slices.iter().filter(|slice| slice.stage == stage).collect()
     }
 
-    /// Returns a selection of the profiles in `slices`, restricted to the stage (the period in which one version ran) with the index
-    /// `stage`.
+    /// Returns a selection of the profiles in `slices`, restricted to the stage with the index `stage`.
     pub(super) fn part(&self, stage: usize, slices: &[&Slice]) -> ProfileSelection {
         let own: Vec<&Slice> = slices.iter().copied().filter(|slice| slice.stage == stage).collect();
         self.stages[stage].fleet.select_profiles_in(span_of(&own))

@@ -11,8 +11,7 @@ use crate::judge::noise::quantile;
 /// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const POINTS_MIN: usize = 7;
-/// Each uptime (period between restarts) is divided into this many equal parts. The lower quartile of the usage, called the floor, is
-/// computed for each part.
+/// Each uptime is divided into this many equal parts. The floor is computed for each part.
 const PARTS: usize = 6;
 /// A drop in usage counts as a restart if it exceeds all three of these thresholds:
 ///
@@ -90,18 +89,18 @@ impl Uptime {
         !self.floors.is_empty()
     }
 
-    /// Returns how much the floor (the lower quartile of the usage) rose from part `from` of the uptime to part `to`.
+    /// Returns how much the floor rose from part `from` of the uptime to part `to`.
     fn rise_between(&self, from: usize, to: usize) -> f64 {
         self.floors.get(to).map_or(0.0, |floor| floor - self.floors[from])
     }
 
-    /// Returns how much the floor (the lower quartile of the usage) rose over the whole uptime.
+    /// Returns how much the floor rose over the whole uptime.
     pub(super) fn rise(&self) -> f64 {
         self.rise_between(0, PARTS - 1) * self.stretch
     }
 
-    /// Whether the floor (the lower quartile of the usage) rises like a leak. It must rise by at least `least` in total, and never clearly
-    /// fall. It must also rise in most parts of the uptime, including the last.
+    /// Whether the floor rises like a leak. It must rise by at least `least` in total, and never clearly fall. It must also rise in most
+    /// parts of the uptime, including the last.
     pub(super) fn keeps_rising(&self, least: f64) -> bool {
         let usual = self.rise() / PARTS as f64;
         let steps = || (1..PARTS).map(|to| self.rise_between(to - 1, to));
@@ -111,8 +110,7 @@ impl Uptime {
             && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
     }
 
-    /// Whether the floor (the lower quartile of the usage) rose noticeably in the second half of the uptime. The threshold is low, because
-    /// a leak may pause at night.
+    /// Whether the floor rose noticeably in the second half of the uptime. The threshold is low, because a leak may pause at night.
     pub(super) fn has_risen_lately(&self, least: f64) -> bool {
         self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
     }

@@ -10,8 +10,8 @@ use std::collections::BinaryHeap;
 
 use super::{Call, CallGraph};
 
-/// Limits on the time spent removing cycles. Only the `CIRCLES_MAX` most expensive cycles are processed. For each cycle, at most
-/// `COPIES_MAX` functions are copied, and each copy takes over calls to at most `CALLEES_MAX` callees.
+/// Limits on the time spent removing cycles. Only the `CIRCLES_MAX` most expensive cycles are unrolled, and the calls that close the others
+/// are dropped. For each cycle, at most `COPIES_MAX` functions are copied, and each copy takes over calls to at most `CALLEES_MAX` callees.
 const CIRCLES_MAX: usize = 200;
 const CALLEES_MAX: usize = 50;
 const COPIES_MAX: usize = 12;

@@ -79,8 +79,8 @@ pub(super) fn measures(
                 .1
                 .filter(|stated| stated.scaled.is_some() && !names_clock)
                 .unwrap_or(kind);
-            // Give this measured quantity its own profile type if an earlier one already has the standard type, so that the two are not
-            // added up. Do the same for the time in system calls, because it is only a part of the total time.
+            // Give this event its own profile type if an earlier one already has the standard type, so that the two are not added up. Do
+            // the same for the time in system calls, because it is only a part of the total time.
             if stem.starts_with("sys") || measures.iter().any(|earlier| earlier.name == kind.name) {
                 other("callgrind", readable, "nanoseconds", factor)
             } else {

@@ -63,7 +63,7 @@ struct Parser<'a> {
     is_defined: Vec<bool>,
     calls: Map<(usize, usize), usize>,
     descriptions: Map<&'a str, &'a str>,
-    /// For each cost column in the current part of the file, the index of its event (measured quantity) in `costs.events`.
+    /// For each cost column in the current part of the file, the index of its event in `costs.events`.
     columns: Vec<usize>,
     /// How many numbers at the start of a cost line give a position, such as an address or a line number. `line_position` says which of
     /// them is the source line.

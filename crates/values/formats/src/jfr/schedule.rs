@@ -16,8 +16,8 @@ const SHORT_NS: i64 = 60_000_000_000;
 pub(crate) struct Schedule<'a> {
     source: &'a IngestQueryParams,
     chunks_per_profile: usize,
-    /// The offset to add to each chunk's start time, which moves the recording into the request's time range. `None` if the whole recording
-    /// becomes one profile.
+    /// The offset to add to each chunk's start time, which moves the recording into the request's time range. It is 0 if the request has no
+    /// time, and `None` if the whole recording becomes one profile.
     offset_ns: Option<i64>,
     pending: Vec<(i64, i64)>,
 }

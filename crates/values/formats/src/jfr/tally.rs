@@ -20,8 +20,7 @@ pub(crate) enum EventCategory {
     DatadogCpu,
     DatadogWall,
     DatadogAlloc,
-    /// `jdk.JavaErrorThrow` events. They are ignored if the recording has exception events, which
-    /// include the errors.
+    /// `jdk.JavaErrorThrow` events. They are ignored if their chunk has exception events, which include the errors.
     Error,
     Plain(Kind),
 }

@@ -17,8 +17,8 @@ use super::wire::{AnyValue, Dictionary, KeyValue};
 const COMPOSED_BYTES_MAX: usize = 1024;
 /// Estimated JSON punctuation per element, in bytes.
 const ELEMENT_BYTES: usize = 4;
-/// Maximum total size of a request's attribute values that must be converted to text, such as numbers, lists and byte strings. A request
-/// above it is refused.
+/// Maximum total size of the values in a request's attribute table that must be converted to text, such as numbers, lists and byte strings.
+/// A request above it is refused.
 const WRITTEN_BYTES_MAX: usize = 64 << 20;
 
 /// The name and value of a label.
