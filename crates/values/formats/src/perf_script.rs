@@ -164,8 +164,8 @@ fn measures(
             let (head, factor) = cpu.head(source, period_ns);
             Ok(vec![(cpu.name, head, events, factor)])
         }
-        // For a tracepoint, store only the number of events. For other events, store the sum of their periods and also the number of
-        // samples. The number of samples shows how reliable that sum is.
+        // Store the number of events and, if the output has periods, their sum. The number shows how reliable that sum is. It gets the
+        // sample type `samples`, except for a tracepoint without periods, where the type is the event's name.
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());

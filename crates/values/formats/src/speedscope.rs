@@ -119,7 +119,7 @@ struct Measure {
 
 impl Measure {
     /// Chooses the profile type from the unit in the file. The request can also name a type, as in `shop.cpu`, which is passed in `stated`.
-    /// That type is used only if it has the same unit as the file.
+    /// That type is used only if it has the same unit as the file, or if the file's unit is `none`.
     fn of(unit: &str, stated: Option<SuffixProfileType>, source: &IngestQueryParams) -> Result<Self, FormatError> {
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {

@@ -30,8 +30,8 @@ struct Node {
     value: i64,
 }
 
-/// Accumulates stacks and converts them to [`ProfileTables`]. It enforces the limits for the resulting profile while it grows, so its memory is
-/// bounded too.
+/// Accumulates stacks and converts them to [`ProfileTables`]. It enforces the limits for the resulting profile while it grows, so its
+/// memory is bounded too.
 #[derive(Debug)]
 pub(crate) struct Stacks {
     limits: DecodeLimits,

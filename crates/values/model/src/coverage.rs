@@ -3,8 +3,8 @@
 //!
 //! Rates and averages are computed from this information (docs/design/queries.md#rates-and-averages). A month has too many pushes to send
 //! them all to the querier, so they are summarised. Time is divided into *cells* of a fixed length. Two pushes of a process share a summary
-//! if they are in the same cell and no gap of more than [`CONTINUOUS_PROFILING_GAP_MAX_MS`] separates them. The summaries therefore depend only on the
-//! pushes, not on where they are stored.
+//! if they are in the same cell and no gap of more than [`CONTINUOUS_PROFILING_GAP_MAX_MS`] separates them. The summaries therefore depend
+//! only on the pushes, not on where they are stored.
 
 use crate::process::SampleLabelNames;
 use crate::selection::ProfileSelectionCriteria;
@@ -20,8 +20,7 @@ pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 /// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
 /// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
 pub const PROCESS_POOL_LABEL: &str = "__pool__";
-/// The value of [`PROCESS_POOL_LABEL`] is a weight multiplied by this factor, so a weight of 1 is written as 1,000,000. That label marks
-/// several processes that are reported as one.
+/// The value of [`PROCESS_POOL_LABEL`] is a weight multiplied by this factor, so a weight of 1 is written as 1,000,000.
 pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
@@ -55,7 +54,7 @@ pub struct ConsecutivePushesSummary {
     pub first_ms: i64,
     /// When the last of the summarised profiles began, in Unix milliseconds.
     pub last_ms: i64,
-    /// When the last of the summarised profiles ended, in Unix milliseconds.
+    /// The latest end of any of the summarised profiles, in Unix milliseconds.
     pub end_ms: i64,
     /// Number of pushes.
     pub pushes: u64,
@@ -129,15 +128,14 @@ pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) 
     summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
-/// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each [`ConsecutivePushesSummary`],
-/// which covers consecutive pushes of the process.
+/// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each
+/// [`ConsecutivePushesSummary`], which covers consecutive pushes of the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SampleSumsForGroupByValues {
     /// The values of the group-by labels.
     pub group: GroupByValues,
-    /// Pairs `(index of a push summary, sum)`, sorted by index. A push summary covers consecutive pushes of the process. The sum adds up
-    /// this group's sample values in those pushes, and wraps on overflow. A summary has no pair if its pushes have no selected series in
-    /// this group.
+    /// Pairs `(index of a push summary, sum)`, sorted by index. The sum adds up this group's sample values in the pushes of that summary,
+    /// and wraps on overflow. A summary has no pair if its pushes have no selected series in this group.
     pub sums: Vec<(u32, i64)>,
 }
 

@@ -74,7 +74,7 @@ impl fmt::Display for ErrorCode {
     }
 }
 
-/// An error that maps to an [`ErrorCode`]. Every error enum in the workspace implements it.
+/// An error that maps to an [`ErrorCode`], so that it can be reported to a caller.
 pub trait HasErrorCode {
     /// The code to report to the caller.
     fn code(&self) -> ErrorCode;

@@ -21,8 +21,7 @@ pub mod label_name {
     pub const PERIOD_TYPE: &str = "__period_type__";
     /// The unit of a profile's sampling period, such as `nanoseconds`.
     pub const PERIOD_UNIT: &str = "__period_unit__";
-    /// A client sets this label to `false` to say that its values need no conversion from cumulative values to differences. The label is
-    /// never stored.
+    /// `true` if the values of a pushed profile are cumulative, and `false` if they are already differences. The label is never stored.
     pub const DELTA_COMPUTATION_ENABLED: &str = "__delta__";
     /// `true` on profiles that arrived through OTLP.
     pub const RECEIVED_VIA_OTLP: &str = "__otel__";

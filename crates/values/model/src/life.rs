@@ -76,7 +76,8 @@ impl TenantLives {
         self.find(tenant).endings
     }
 
-    /// Lists the tenant names with their [number of observed removals](Self::count_removals_since_process_start). Names with a count of 0 are omitted.
+    /// Lists the tenant names with their [number of observed removals](Self::count_removals_since_process_start). Names with a count of 0
+    /// are omitted.
     pub fn list_removal_counts_since_process_start(&self) -> HashMap<TenantId, u64> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let ended = known.later.iter().filter(|(_, life)| life.endings > 0);

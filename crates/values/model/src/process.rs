@@ -16,7 +16,7 @@ use crate::{Labels, label_name};
 pub struct SampleLabelNames(BTreeMap<String, BTreeSet<String>>);
 
 impl SampleLabelNames {
-    /// Records that `name` is a sample label of the service: it can differ between the samples of one push.
+    /// Records that `name` is a sample label of the service.
     pub fn insert(&mut self, service: &str, name: &str) {
         self.0.entry(service.to_owned()).or_default().insert(name.to_owned());
     }
@@ -33,7 +33,7 @@ impl SampleLabelNames {
         self.0.is_empty()
     }
 
-    /// Whether `name` is known to be a sample label of the service, which means that it can differ between the samples of one push.
+    /// Whether `name` is known to be a sample label of the service.
     pub fn contains(&self, service: &str, name: &str) -> bool {
         self.0.get(service).is_some_and(|names| names.contains(name))
     }
@@ -48,8 +48,8 @@ impl SampleLabelNames {
         self.0.values().flatten().map(String::as_str).collect()
     }
 
-    /// Returns the labels that identify the process that sent a series. It omits labels that differ between the samples of one push, and
-    /// labels that the server added, such as those of the profile type.
+    /// Returns the labels that identify the process that sent a series. It omits sample labels, and all labels that begin with `__` except
+    /// `__session_id__` and `__hourly__`.
     pub fn process_labels_of(&self, series: &Labels) -> Labels {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {

@@ -4,7 +4,8 @@ use std::fmt;
 
 use crate::{ErrorCode, HasErrorCode, Labels, empty_profile, label_name};
 
-/// Sample types that begin with one of these prefixes are snapshots, such as memory in use, and do not add up over time (see [`is_snapshot_type`]).
+/// Sample types that begin with one of these prefixes are snapshots, such as memory in use, and do not add up over time (see
+/// [`is_snapshot_type`]).
 const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
 /// Further sample types that are snapshots and do not add up over time: heap sizes, tcmalloc's heap residency, and thread counts.
 const STATE_TYPES: [&str; 10] = [
@@ -76,8 +77,8 @@ pub fn is_snapshot_type(profile_type: &str) -> bool {
     }
 }
 
-/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_snapshot_type) implies
-/// this, or its client declared that the values must be averaged.
+/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_snapshot_type)
+/// implies this, or its client declared that the values must be averaged.
 pub fn is_snapshot_series(labels: &Labels) -> bool {
     let Some(id) = empty_profile::profile_type_of_series(labels) else { return false };
     let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);

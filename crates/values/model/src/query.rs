@@ -173,7 +173,7 @@ impl PartialQuery {
     }
 
     /// Lowers the size limit up to which a remote server may send its complete call trees, instead of only their heaviest nodes.
-    /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `CallTreeSet` are unchanged.
+    /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `TreeSet` are unchanged.
     pub fn lower_size_limit_for_complete_trees(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
@@ -244,20 +244,20 @@ pub enum PartialResult {
     LabelSets(BTreeSet<Labels>),
     /// The result of `Tree`.
     Tree(Tree),
-    /// The result of a `CallTreeSet` query as complete, unmerged trees. They come from this process, or from another process that sent all
+    /// The result of a `TreeSet` query as complete, unmerged trees. They come from this process, or from another process that sent all
     /// nodes.
     TreeSet(Box<CallTreeSet>),
-    /// The result of `CallTreeSet` from another process that sent only its heaviest nodes.
+    /// The result of `TreeSet` from another process that sent only its heaviest nodes.
     LocalTopK(HeaviestNodesOfOneServer),
-    /// The result of `SelfAndTotalByFunction`.
+    /// The result of `FunctionSums`.
     FunctionSums(SelfAndTotalByFunction),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
     Pprof(Vec<u8>),
     /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
-    /// The result of `PushTimesAndSums`.
+    /// The result of `Coverage`.
     Coverage(PushTimesAndSums),
-    /// The result of `FunctionSeriesResult`.
+    /// The result of `FunctionSeries`.
     FunctionSeries(FunctionSeriesResult),
     /// The result of `Functions`.
     Functions(FunctionSearchResult),
@@ -268,7 +268,7 @@ pub enum PartialResult {
 }
 
 impl PartialResult {
-    /// Converts the result of a `CallTreeSet` query to a set of unmerged trees, whichever variant the responder chose. Returns `None` for the
+    /// Converts the result of a `TreeSet` query to a set of unmerged trees, whichever variant the responder chose. Returns `None` for the
     /// result of another kind of query.
     pub fn into_tree_set(self) -> Option<CallTreeSet> {
         let mut tree_set = CallTreeSet::default();
@@ -281,7 +281,7 @@ impl PartialResult {
         Some(tree_set)
     }
 
-    /// Returns the answer to a `SelfAndTotalByFunction` query, or `None` for another kind of result.
+    /// Returns the result of a `FunctionSums` query, or `None` for another kind of result.
     pub fn into_function_sums(self) -> Option<SelfAndTotalByFunction> {
         match self {
             Self::FunctionSums(sums) => Some(sums),

@@ -24,7 +24,8 @@ const STATIC_RULES_MAX: usize = 1000;
 /// prefix.
 const STATIC_ID: &str = "static-";
 
-/// The label name of a pseudo-matcher that chooses what a recording rule records, such as a sum or an average. See [`RecordingRuleAggregation`].
+/// The label name of a pseudo-matcher that chooses what a recording rule records, such as a sum or an average. See
+/// [`RecordingRuleAggregation`].
 ///
 /// The choice is a matcher and not a field, because older releases and existing clients preserve matchers when they rewrite a rule. An
 /// older release treats it as an ordinary matcher, which selects no series. The rule then records nothing, instead of wrongly recording a
@@ -42,7 +43,7 @@ impl HasErrorCode for RecordingRuleError {
     }
 }
 
-/// A recording rule as it was submitted. Call [`validate`](Self::validate) to validate it.
+/// A recording rule as it was submitted. It may be invalid until [`validate`](Self::validate) has accepted it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordingRuleSpec {
     /// The name of the metric to write.
@@ -80,7 +81,7 @@ pub enum RecordingRuleAggregation {
     Sum,
     /// For snapshots such as memory in use: the average value of a single process.
     Average,
-    /// For snapshots such as memory in use: each process's average over time, summed over all processes.
+    /// For snapshots: each process's average over time, summed over all processes.
     Together,
 }
 
@@ -98,8 +99,8 @@ impl RecordingRuleAggregation {
                 )));
             }
         };
-        // Only snapshots, such as memory in use, can be averaged. Reject only the profile types that certainly are not snapshots, such as
-        // CPU time. A client can declare any other type to be a snapshot, and that declaration is seen only when the rule is evaluated.
+        // Only snapshots can be averaged. Reject only the profile types that certainly are not snapshots, such as CPU time. A client can
+        // declare any other type to be a snapshot, and that declaration is seen only when the rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_snapshot_type(&profile_type.to_string()) {
             return Err(Self::error_for_type_that_cannot_be_averaged(profile_type));
@@ -107,8 +108,7 @@ impl RecordingRuleAggregation {
         Ok(value)
     }
 
-    /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time. Only snapshots, such as
-    /// memory in use, can be averaged.
+    /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time.
     pub fn error_for_type_that_cannot_be_averaged(profile_type: &ProfileType) -> RecordingRuleError {
         invalid(format!(
             "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
@@ -216,8 +216,8 @@ impl RecordingRuleSpec {
         Ok(RecordingRuleQuery { profile_type, selector: Selector::from_matchers(rest.cloned().collect()), value })
     }
 
-    /// Returns the labels of one series that the rule writes. `group_by_values` has an optional value for each name in `group_by`. `tenant_label` is the
-    /// name and value of a label that identifies the tenant, if one is wanted.
+    /// Returns the labels of one series that the rule writes. `group_by_values` has an optional value for each name in `group_by`.
+    /// `tenant_label` is the name and value of a label that identifies the tenant, if one is wanted.
     pub fn output_labels(
         &self,
         group_by_values: &[Option<String>],

@@ -27,7 +27,7 @@ pub enum SampleIdLabel {
     DatadogRoot,
 }
 
-/// The value of an [`SampleIdLabel`], in the form in which it is stored.
+/// The value of a [`SampleIdLabel`], in the form in which it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SampleIdValue {
     /// A span id. Its 16 hex digits are decoded to 8 bytes, which are read as a little-endian number.
@@ -94,8 +94,8 @@ impl SampleIdLabel {
     }
 }
 
-/// Parses a decimal id. It rejects a sign and leading zeros, so that [`SampleIdLabel::text`] later reproduces exactly the text that the client
-/// sent. Regular expressions are matched against that text.
+/// Parses a decimal id. It rejects a sign and leading zeros, so that [`SampleIdLabel::text`] later reproduces exactly the text that the
+/// client sent. Regular expressions are matched against that text.
 fn decimal(text: &[u8]) -> Option<u64> {
     text.first().filter(|digit| (b'1'..=b'9').contains(digit))?;
     str::from_utf8(text).ok()?.parse().ok()

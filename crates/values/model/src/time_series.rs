@@ -27,7 +27,7 @@ pub struct TimeSeriesQuery {
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
     /// The width of a time bucket in milliseconds, at least 1. The first bucket ends at the start of the time range, and no bucket ends
-    /// after the range. A bucket includes its end time, but not its start time.
+    /// after the range. A bucket includes its end time. Only the first bucket also includes its start time.
     pub step_ms: i64,
     /// The exemplars to return.
     pub exemplars: ExemplarKind,

@@ -77,8 +77,7 @@ impl CallTreeSet {
         self.trees.iter().map(CallTreeOfDataSource::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    /// Returns the memory of the trees in bytes, without their [call tries](Self::call_tries). A call trie holds the paths of an unmerged
-    /// tree.
+    /// Returns the memory of the trees in bytes, without their [call tries](Self::call_tries).
     pub fn memory_bytes_without_tries(&self) -> usize {
         self.trees.iter().map(CallTreeOfDataSource::memory_bytes_without_trie).sum::<usize>()
             + self.merged.memory_bytes()
@@ -93,7 +92,7 @@ impl CallTreeSet {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
     }
 
-    /// Lists the call trie of each unmerged tree. A call trie holds the tree's paths, without values.
+    /// Lists the call trie of each unmerged tree.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
         self.trees.iter().map(CallTreeOfDataSource::trie)
     }
@@ -207,8 +206,8 @@ impl CallTreeSet {
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
     pub fn estimate_top_k_search_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(CallTreeOfDataSource::len).sum::<usize>() + self.merged.len();
-        // The search first converts `self.merged` to a `CallTreeOfDataSource`, like the other trees. That needs a copy of the tree and temporary
-        // arrays.
+        // The search first converts `self.merged` to a `CallTreeOfDataSource`, like the other trees. That needs a copy of the tree and
+        // temporary arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 

@@ -157,7 +157,8 @@ impl Tree {
         }
     }
 
-    /// Like [`merge_nodes`](Self::merge_nodes), with names given as ids. It is faster, because it calls `text_of_name_id` only once per name.
+    /// Like [`merge_nodes`](Self::merge_nodes), with names given as ids. It is faster, because it calls `text_of_name_id` only once per
+    /// name.
     pub fn merge_nodes_with_name_ids<'a>(
         &mut self,
         nodes: impl Iterator<Item = (u32, u32, u32, i64)>,

@@ -47,8 +47,8 @@ struct TableContent {
     content_hash: [u8; 16],
 }
 
-/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_tables`](Self::load_tables) first, then the other steps in the order listed
-/// here.
+/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_tables`](Self::load_tables) first, then the other steps in the
+/// order listed here.
 #[derive(Debug, Default)]
 pub struct ProfileDecoder {
     inflater: GzipDecompressor,
@@ -71,7 +71,7 @@ impl ProfileDecoder {
         Self::default()
     }
 
-    /// Decompresses (gzip or plain) and scans a profile of at most `uncompressed_bytes_max` uncompressed bytes. A `uncompressed_bytes_max` of 0 allows 4 GiB.
+    /// Decompresses (gzip or plain) and scans a profile of at most `uncompressed_bytes_max` uncompressed bytes. A limit of 0 allows 4 GiB.
     ///
     /// # Errors
     /// If the profile is too large, the gzip stream is damaged, or the bytes are not a pprof message.
@@ -86,7 +86,8 @@ impl ProfileDecoder {
         Ok(self.stats())
     }
 
-    /// Loads a profile that was converted from another format. `pprof_bytes_max` bounds its estimated size as a pprof message; 0 = no limit.
+    /// Loads a profile that was converted from another format. `pprof_bytes_max` bounds its estimated size as a pprof message; 0 = no
+    /// limit.
     ///
     /// # Errors
     /// If the profile is too large.
@@ -158,8 +159,8 @@ impl ProfileDecoder {
         go_fixes::truncated::repair(&mut self.profile, texts);
     }
 
-    /// Applies all repairs to a validated profile. Function names from Pyroscope's SDKs are left
-    /// unchanged, because dashboards depend on them.
+    /// Applies all repairs to a validated profile. Apart from the Go repairs, function names from Pyroscope's SDKs are left unchanged,
+    /// because dashboards depend on them.
     pub fn repair_profiler_quirks(&mut self, language: Language, series_labels: &[(String, String)]) {
         if language == Language::Go {
             self.repair_go_profile();
@@ -200,7 +201,8 @@ impl ProfileDecoder {
         self.profile.sample_types.iter().map(|t| (self.text(t.kind), self.text(t.unit)))
     }
 
-    /// Keeps only the value columns (sample types) whose entry in `keep_by_column` is true. Columns beyond the end of `keep_by_column` are kept too.
+    /// Keeps only the value columns (sample types) whose entry in `keep_by_column` is true. Columns beyond the end of `keep_by_column` are
+    /// kept too.
     pub fn retain_sample_types(&mut self, keep_by_column: &[bool]) {
         let is_kept = |column: usize| keep_by_column.get(column).copied().unwrap_or(true);
         if (0..self.profile.sample_types.len()).all(is_kept) {
@@ -265,8 +267,8 @@ impl ProfileDecoder {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
-    /// Writes one *profile frame* per distinct `service_name`, sorted by that name. A profile frame is the normalised form that is sent to
-    /// an ingester. Groups that the caller removed from `grouped_samples` are skipped.
+    /// Writes one profile frame per distinct `service_name`, sorted by that name. Groups that the caller removed from `grouped_samples` are
+    /// skipped.
     ///
     /// All profile frames get the same id, because an ingester identifies a profile by service and id together.
     ///
@@ -283,8 +285,7 @@ impl ProfileDecoder {
         self.writer.frames(&source, grouped_samples, id)
     }
 
-    /// Runs all steps from pprof bytes to profile frames (the normalised form that is sent to ingesters). It applies no relabel rules and
-    /// does not check labels.
+    /// Runs all steps from pprof bytes to profile frames. It applies no relabel rules and does not check labels.
     ///
     /// # Errors
     /// The error of the first step that fails.

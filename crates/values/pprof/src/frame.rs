@@ -133,8 +133,8 @@ pub struct Line {
 pub struct Location {
     /// Index into [`ProfileFrame::mappings`].
     pub mapping: u32,
-    /// The address, or 0 if it is unknown. If the location has function names, this is not the original address. The binary has then been
-    /// moved to an address range that is the same in every process.
+    /// The address, or 0 if it is unknown. If the mapping has function names, this need not be the original address. A relocatable binary
+    /// is moved to an address range that is the same in every process, and code without a file gets 0.
     pub address: u64,
     /// Whether several symbols share this address, for example after identical code folding by the linker.
     pub is_folded: bool,

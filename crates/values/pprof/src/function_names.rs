@@ -10,8 +10,8 @@ use crate::texts::{StringBuffers, add_text};
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
 
-/// Names and paths longer than this many bytes are left unchanged. That bounds the processing time, because a small profile can refer to
-/// one long string many times.
+/// [`disambiguate_names`] skips functions whose name or path is longer than this many bytes. That bounds the processing time, because a
+/// small profile can refer to one long string many times.
 const TEXT_BYTES_MAX: usize = 512;
 /// Maximum total size of the function names that are generated for one profile.
 const NAMES_BYTES_MAX: usize = 8 << 20;

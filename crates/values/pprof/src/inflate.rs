@@ -48,8 +48,8 @@ impl GzipDecompressor {
         &self.buffer[..self.used]
     }
 
-    /// Decompresses gzip, including nested gzip, and copies any other input. Each layer may yield at most `output_bytes_max` bytes, and the buffer
-    /// grows to at most `output_bytes_max + 1`.
+    /// Decompresses gzip, including nested gzip, and copies any other input. Each layer may yield at most `output_bytes_max` bytes, and the
+    /// buffer grows to at most `output_bytes_max + 1`.
     ///
     /// To detect bytes after the first gzip stream, it checks the size in the last four bytes and searches for the magic bytes of another
     /// stream. If trailing garbage happens to end in the correct size, it goes unnoticed, and the content of the stream is returned.

@@ -2,8 +2,8 @@
 //! no async.
 //!
 //! For ingestion, each thread reuses one [`ProfileDecoder`]. It starts by decompressing and scanning a pprof body, or with the
-//! [`ProfileTables`] of another format. It then detects the language, validates the profile, repairs known faults of Go profiles,
-//! normalises it, groups its samples by their labels, and encodes each group as a frame.
+//! [`ProfileTables`] of another format. It then detects the language, and validates, repairs and normalises the profile. Finally, it groups
+//! the samples by their labels and writes one profile frame per service.
 //!
 //! For queries, [`PprofBuilder`] merges samples and writes pprof.
 

@@ -98,8 +98,8 @@ pub struct ScannedProfile {
     pub(crate) functions: Vec<RawFunction>,
     pub(crate) locations: Vec<RawLocation>,
     pub(crate) lines: Vec<RawLine>,
-    /// For each line that has a column number: its index in `lines`, and the column. Only JavaScript profilers send columns. They are
-    /// needed for source maps, and are not stored.
+    /// For each line that has a column number: its index in `lines`, and the column. Columns are needed only for the source maps of
+    /// JavaScript, and are not stored.
     pub(crate) line_columns: Vec<(u32, u32)>,
     pub(crate) samples: Vec<RawSample>,
     /// Location indexes, leaf first. `ABSENT` where the id matches no location.

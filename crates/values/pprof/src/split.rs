@@ -70,10 +70,10 @@ impl SetIds {
     }
 }
 
-/// Extracts a span id and a trace id from the labels of the whole push, where they apply to all samples. Returns these ids and the
-/// remaining labels.
+/// Reads a span id and a trace id from the labels of the whole push, where they apply to all samples. Returns these ids and the remaining
+/// labels.
 ///
-/// A `profile_id` label that holds a span id is removed too. SDKs send a new value with each push, and each value would create a series.
+/// Only a `profile_id` label that holds a span id is removed. SDKs send a new value with each push, and each value would create a series.
 fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);

@@ -257,8 +257,8 @@ impl ProfileTablesBuilder {
         builder
     }
 
-    /// Reserves capacity for `stack_frame_count` distinct stack frames with `text_bytes` of names in total. Growing incrementally costs as much as
-    /// filling the tables.
+    /// Reserves capacity for `stack_frame_count` distinct stack frames with `text_bytes` of names in total. Growing incrementally costs as
+    /// much as filling the tables.
     pub fn reserve(&mut self, stack_frame_count: usize, text_bytes: usize) {
         let stack_frame_count = stack_frame_count.min(self.bytes_max / ROW_BYTES);
         let text_bytes = text_bytes.min(self.bytes_max);

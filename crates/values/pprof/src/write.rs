@@ -60,8 +60,8 @@ struct TopLevelFields {
     strings: u64,
 }
 
-/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if [`try_append_metadata_to_encoded_pprof`] cannot handle the
-/// message.
+/// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if
+/// [`try_append_metadata_to_encoded_pprof`] cannot handle the message.
 fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, ProtobufErrorMessage> {
     let mut reader = ProtobufReader::new(encoded);
     let mut top_level = TopLevelFields::default();

@@ -1,4 +1,4 @@
-//! Converts the layouts of opentelemetry-proto 1.7 and 1.9 to the newest. 1.8 differs from 1.9 only in fields that are not used.
+//! Converts the layouts of opentelemetry-proto 1.7 and 1.9 to the newest. 1.8 uses the same field numbers as 1.9.
 //!
 //! 1.9 numbers the fields of a sample differently. 1.7 differs in these ways:
 //!

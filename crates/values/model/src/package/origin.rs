@@ -102,8 +102,8 @@ impl FunctionSymbol<'_> {
 fn is_runtime_frame(name: &str) -> bool {
     let is_classless =
         name.strip_prefix('.').is_some_and(|rest| !rest.starts_with(['/', '.']) && script_in(name).is_none());
-    // A frame that names the class of an allocated object counts as runtime code, even if the class is from a library. The allocation is
-    // then attributed to the method that made it.
+    // A frame that names the class of an allocated object counts as runtime code, even if the class belongs to a library or to the service.
+    // The allocation is then attributed to the method that made it.
     let is_allocated = name
         .strip_prefix(ALLOCATED_CLASS_PREFIX)
         .is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));

@@ -57,7 +57,7 @@ pub(super) struct Place {
 }
 
 impl CallTrie {
-    /// Builds a call trie from each node's parent and name id. `concatenated_names` holds all names concatenated, and `name_end_offsets` their end offsets.
+    /// Builds a call trie from each node's parent and name id. `name_end_offsets` says where each name ends in `concatenated_names`.
     /// Parents must have smaller ids than their children. Returns `None` if the nodes are not in preorder.
     pub fn from_preorder(
         parents: Vec<u32>,
@@ -126,7 +126,7 @@ impl CallTrie {
         parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
         text_of_name_id: impl Fn(u32) -> &'a str,
     ) -> Self {
-        // Compute the size of each subtree, counting only nodes on a path to a leaf. Nodes of size 0 are left out.
+        // Compute the size of each subtree, counting only nodes on a path to one of `nodes_to_keep`. Nodes of size 0 are left out.
         let mut sizes = vec![0_u32; source_node_count.max(1)];
         nodes_to_keep.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
         for node in (1..source_node_count).rev() {

@@ -81,8 +81,8 @@ impl<const SIDES: usize> HeaviestNodesOfAllServers<SIDES> {
         self.0.nodes().len() - 1
     }
 
-    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not be 0.
-    /// `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
+    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not
+    /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
     pub fn find(
         tree_set_per_profile: [CallTreeSet; SIDES],
         max_nodes: usize,

@@ -42,8 +42,7 @@ pub struct ConditionsForSendingCompleteTrees {
     pub known: Arc<CallTriesCachedByQuerier>,
 }
 
-/// The call tries that a querier has cached, and that other servers need not send again. A call trie holds the paths of a tree without
-/// values.
+/// The call tries that a querier has cached, and that other servers need not send again.
 ///
 /// On the querier, this set keeps the call tries in memory until the query ends. On the other servers, the set holds only their ids.
 #[derive(Default)]
@@ -93,7 +92,8 @@ impl std::fmt::Debug for CallTriesCachedByQuerier {
 
 impl ConditionsForSendingCompleteTrees {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
-    /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
+    /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them. If `wants_all` is set,
+    /// trees that are too large are merged into one instead.
     pub(super) fn choose(
         &self,
         trees: &[CallTreeOfDataSource],

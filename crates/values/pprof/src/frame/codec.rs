@@ -1,8 +1,8 @@
 //! The binary encoding of a profile frame (one normalised profile of one service), as sent to ingesters and stored in the write-ahead log.
 //! This layer adds no compression and no checksum.
 //!
-//! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`ProfileFrame`]. Numbers
-//! are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.
+//! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`ProfileFrame`].
+//! Numbers are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.
 //!
 //! A count precedes its items. The reader accepts it only if the remaining bytes could hold that many items, so a forged count cannot cause
 //! a large allocation.

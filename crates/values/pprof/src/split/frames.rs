@@ -22,14 +22,14 @@ use crate::texts::StringBuffers;
 /// The sorted labels of a stored series, except those that derive from its sample type.
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
-/// Maximum total size of the demangled names in one profile frame (one service's part of a profile). Further names stay mangled.
+/// Maximum total size of the demangled names in one profile frame. Further names stay mangled.
 const DEMANGLED_BYTES_MAX: usize = 16 << 20;
 
 /// The initial capacity of the map that interns label names and values.
 const LABEL_STRINGS: usize = 56;
 
-/// Writes profile frames (one per service), and maps the symbol indexes of the input profile to those of the output. The maps are reused
-/// from one profile frame to the next.
+/// Writes profile frames, and maps the symbol indexes of the input profile to those of the output. The maps are reused from one profile
+/// frame to the next.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FrameWriter {
     /// The string table of the profile frame that is being written.
@@ -41,7 +41,7 @@ pub(crate) struct FrameWriter {
     /// The output indexes of the input profile's mappings. Each input mapping has two entries, because locations without functions refer to
     /// a separate copy of the mapping.
     mappings: Vec<u32>,
-    /// For each output mapping, how to move its addresses to a range that is the same in every process. It is set only for mappings whose
+    /// For each input mapping, how to move its addresses to a range that is the same in every process. It is set only for mappings whose
     /// locations have functions.
     rebases: Vec<Option<Rebase>>,
     functions: Vec<u32>,
@@ -95,7 +95,7 @@ impl IdColumns {
 }
 
 impl FrameWriter {
-    /// Writes one profile frame (the unit that is sent to an ingester) per service, sorted by service name.
+    /// Writes one profile frame per service, sorted by service name.
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
