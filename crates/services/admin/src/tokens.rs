@@ -92,8 +92,7 @@ impl AdminService {
         Ok(self.show_token(name, revoked))
     }
 
-    /// Lists the tokens from the admin API and from the tokens file. With `tenant`, only the tokens that are valid for that tenant are
-    /// listed.
+    /// Lists the tokens from the admin API and from the tokens file. With `tenant`, only the tokens that apply to that tenant are listed.
     pub(crate) async fn list_tokens(
         &self,
         own: &TenantsManageableByCaller,

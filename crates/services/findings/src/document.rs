@@ -1,8 +1,8 @@
 //! The stored document with a tenant's findings and releases, and the changes that can be applied to it
 //! (docs/formats/documents.md#findings).
 //!
-//! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and the webhook is
-//! notified once.
+//! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and a chat is notified
+//! only once.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

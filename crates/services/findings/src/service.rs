@@ -23,8 +23,8 @@ use crate::requests::Prometheus;
 use crate::store::FindingStore;
 use crate::webhook::Webhook;
 
-/// Returns whether this process is currently responsible for a tenant. If two processes both are, work is duplicated,
-/// but no notification is sent twice.
+/// Returns whether this process is currently responsible for a tenant. If two processes both are, work is duplicated, but no chat message
+/// is sent twice.
 pub type TenantOwnershipCheck = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 
 /// The dependencies of [`FindingsService`].

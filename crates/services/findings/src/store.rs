@@ -13,8 +13,8 @@ use crate::document::FindingsDocument;
 
 /// The name of two folders in the bucket. Within each tenant's folder, it holds the stored versions of that tenant's findings.
 ///
-/// At the top level, it holds one empty object per tenant that has findings or releases. A single listing thus finds all tenants whose
-/// findings can expire, even if they no longer send profiles.
+/// At the top level, it holds one empty object per tenant that has ever had a finding or a release. A single listing thus finds all tenants
+/// whose findings can expire, even if they no longer send profiles.
 const FOLDER: &str = "findings";
 
 /// The findings and releases of all tenants.

@@ -1,5 +1,5 @@
-//! The syntax tree of PromQL. A tree from [`parse_promql_query()`](crate::parse_promql_query()) is valid: arguments have the types that their function requires,
-//! modifiers appear only where they are allowed, and its depth and number of nodes are bounded.
+//! The syntax tree of PromQL. A tree from [`parse_promql_query()`](crate::parse_promql_query()) is valid: arguments have the types that
+//! their function requires, modifiers appear only where they are allowed, and its depth and number of nodes are bounded.
 
 use std::fmt::{self, Write as _};
 

@@ -1,8 +1,8 @@
 //! The PromQL language and its evaluator, for any [`SeriesSource`].
 //!
-//! A query passes through these steps: [`parse_promql_query()`] builds a tree, `plan` decides which samples to read, the source reads them, `eval` computes all
-//! time steps at once, and [`document`] writes the response. `over_time` documents the main difference from Prometheus: a value is an amount that
-//! belongs to its own time span, not the state of a counter.
+//! A query passes through these steps: [`parse_promql_query()`] builds a tree, `plan` decides which samples to read, the source reads them,
+//! `eval` computes all time steps at once, and [`document`] writes the response. `over_time` documents the main difference from Prometheus:
+//! a value is an amount that belongs to its own time span, not the state of a counter.
 //!
 //! This crate does not depend on the querier, on profiles, on names of metrics or on HTTP.
 

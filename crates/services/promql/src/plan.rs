@@ -67,8 +67,7 @@ pub enum ValueKind {
     State,
 }
 
-/// Records that a PromQL function accepts only amounts (such as CPU time) or only states (such as memory in use). The storage rejects,
-/// omits or warns about series of the other kind.
+/// Records that a PromQL function accepts only amounts or only states. The storage rejects, omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionValueKindRequirement {
     /// The name of the function.
@@ -81,7 +80,7 @@ pub struct FunctionValueKindRequirement {
 /// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SelectorSampleUsage {
-    /// Set if the samples are passed to a function that accepts only amounts (such as CPU time) or only states (such as memory in use).
+    /// Set if the samples are passed to a function that accepts only amounts or only states.
     pub demand: Option<FunctionValueKindRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
@@ -96,8 +95,8 @@ impl SelectorSampleUsage {
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
-            // These functions keep the kind of their values: an amount, such as CPU time, or a state, such as memory in use. So if an
-            // enclosing function requires one kind, their argument must have that kind too.
+            // These functions keep the kind of their values, amount or state. So if an enclosing function requires one kind, their argument
+            // must have that kind too.
             Body::Math(_)
             | Body::Clamp
             | Body::ClampMax

@@ -95,7 +95,7 @@ pub struct RangeSeries {
     pub labels: Labels,
     /// The samples in order of time, at most one per millisecond.
     pub points: Arc<[TimedValue]>,
-    /// How the evaluator decides which of the points belong to a time window, such as the 5 minutes of `x[5m]`.
+    /// How the evaluator decides which of the points belong to a time window.
     pub layout: PointsInTimeWindowRule,
 }
 
@@ -105,8 +105,8 @@ pub enum PointsInTimeWindowRule {
     /// A window has the points in `(end - range, end]`.
     #[default]
     Samples,
-    /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistenceTimes`] says in which time windows the series counts as
-    /// existing.
+    /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistenceTimes`] says in which time windows the series
+    /// counts as existing.
     Filled(SeriesExistenceTimes),
     /// Each point is already the total of the whole time window that ends at the point's timestamp. The storage may return such points only
     /// if the selector is the argument of `rate`. See [`SelectorSampleUsage::is_rate`](crate::SelectorSampleUsage::is_rate).

@@ -153,8 +153,8 @@ impl RecordingRules {
         Ok(Self { store, limits, clock, ruler })
     }
 
-    /// Evaluates the rules of the tenants that this process is responsible for, until `stop` is cancelled. If a time window is unfinished
-    /// then, the process that takes over the tenant completes it.
+    /// Evaluates the rules of the tenants that this process is responsible for, until `stop` is cancelled. The process that takes over a
+    /// tenant completes any unfinished time window.
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             stop.run_until_cancelled(self.ruler.run()).await;

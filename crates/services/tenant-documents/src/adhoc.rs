@@ -1,4 +1,5 @@
-//! Ad hoc profiles: files that users upload for viewing (`adhocprofiles.v1.AdHocProfileService`; `docs/formats/documents.md#ad-hoc-profiles`).
+//! Ad hoc profiles: files that users upload for viewing (`adhocprofiles.v1.AdHocProfileService`;
+//! `docs/formats/documents.md#ad-hoc-profiles`).
 
 mod download;
 mod store;

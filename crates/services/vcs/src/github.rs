@@ -25,7 +25,7 @@ use crate::source_path::FileLocation;
 const REQUESTS_MAX: usize = 16;
 /// The maximum size of a JSON response. It is generous because a commit lists its files.
 const JSON_BYTES_MAX: usize = 8 << 20;
-/// Error messages from GitHub are truncated to this length.
+/// Error messages from GitHub are truncated to this many characters.
 const MESSAGE_BYTES_MAX: usize = 500;
 
 /// A GitHub client that acts with the token of a user's session. Cheap to clone.

@@ -1,4 +1,5 @@
-//! Serves the web UI at `/`. Its files come from `web/dist`, which `make web` builds, and are embedded in the binary.
+//! Serves the web UI at `/`. Its files are embedded in the binary. They come from `web/dist` if `make web` has built it, and otherwise from
+//! the last release.
 //!
 //! No folder is read at run time, so a request path cannot reach the file system. This crate does not depend on the API
 //! or on tenants. The UI calls the same port as any other client, and its content security policy forbids other hosts.

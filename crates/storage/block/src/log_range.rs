@@ -90,8 +90,8 @@ impl LogRange {
         if !self.overlaps(excluded) {
             return vec![self];
         }
-        // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `excluded` leaves up to four parts.
-        // Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
+        // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `excluded` leaves up to four
+        // parts. Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
         let common = Self { from: excluded.from.max(self.from), to: excluded.to.min(self.to), ..self.clone() };
         let earlier =
             excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::UNBOUNDED });

@@ -145,7 +145,8 @@ pub struct PartitionMeta {
     pub tables: PartitionRowRanges,
 }
 
-/// The content of `block.json`, or its [abridged](Self::abridge_for_catalog) form in a catalog. Unknown fields are ignored, but an unknown version is an error.
+/// The content of `block.json`, or its [abridged](Self::abridge_for_catalog) form in a catalog. Unknown fields are ignored, but an unknown
+/// version is an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockMeta {
     /// Format version, see [`FIRST_BLOCK_VERSION`].
@@ -300,7 +301,8 @@ impl BlockMeta {
     }
 
     /// Whether the label that `matcher` tests may have been dropped when the block's profiles were replaced by hourly sums. Returns false
-    /// for the matcher `=~".*"`, which matches whether or not the label exists. See [`may_have_dropped_label`](Self::may_have_dropped_label).
+    /// for the matcher `=~".*"`, which matches whether or not the label exists. See
+    /// [`may_have_dropped_label`](Self::may_have_dropped_label).
     pub fn may_have_dropped_label_tested_by(&self, matcher: &Matcher) -> bool {
         self.may_have_dropped_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }

@@ -37,8 +37,8 @@ impl Shard {
     /// Maximum length of a shard's hash prefix in bits. A tenant has at most `2^BITS_MAX` shards.
     pub const BITS_MAX: u8 = 16;
 
-    /// Creates the shard of the services whose name hash begins with a prefix. The prefix has the length `prefix_bits` and the value `prefix_value`.
-    /// Returns `None` if the value does not fit in that length, or if the length exceeds [`BITS_MAX`](Self::BITS_MAX).
+    /// Creates the shard of the services whose name hash begins with a prefix. The prefix has the length `prefix_bits` and the value
+    /// `prefix_value`. Returns `None` if the value does not fit in that length, or if the length exceeds [`BITS_MAX`](Self::BITS_MAX).
     pub fn new(prefix_bits: u8, prefix_value: u32) -> Option<Self> {
         (prefix_bits <= Self::BITS_MAX && prefix_value >> prefix_bits == 0)
             .then_some(Self { bits: prefix_bits, index: prefix_value })

@@ -22,12 +22,10 @@ pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 /// profiled processes whose totals were added up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProfileTotalsSectionKind {
-    /// Each row assigns a series to a pool, which is a group of processes whose profile totals are added up. These rows reuse two fields.
-    /// `total` holds the index of the pool's first series. `duration_ns` holds the pool's ratio of elapsed time to profiled time, as a
-    /// scaled integer.
+    /// Each row assigns a series to a pool. These rows reuse two fields. `total` holds the index of the pool's first series. `duration_ns`
+    /// holds the pool's ratio of elapsed time to profiled time, as a scaled integer.
     Members,
-    /// Each row has the profile totals of a whole group of processes, added up. Such a group is called a pool, and is identified by its
-    /// first series.
+    /// Each row has the profile totals of a whole pool, added up. A pool is identified by its first series.
     Pools,
     /// Each row has the profile totals of one series that is not included in the added-up rows of `Pools`.
     Unpooled,
@@ -35,8 +33,8 @@ pub enum ProfileTotalsSectionKind {
     Pooled,
 }
 
-/// Identifies a section of the table `pushes`, which holds precomputed totals of profiles. The first field is the kind of rows. The second
-/// is the length in milliseconds of the time interval that each row sums up.
+/// Identifies a section of the table `pushes`. The first field is the kind of rows. The second is the length in milliseconds of the time
+/// interval that each row sums up.
 pub type ProfileTotalsSectionId = (ProfileTotalsSectionKind, i64);
 
 /// All sections of the table `pushes`, in the order in which their rows are stored.
@@ -112,7 +110,8 @@ impl ProfileTotalsReadPlan {
 }
 
 impl QueryRangeInIntervals {
-    /// Divides the inclusive time range `[from, to]` into intervals of `interval_ms` milliseconds. The query returns one value per interval.
+    /// Divides the inclusive time range `[from, to]` into intervals of `interval_ms` milliseconds. The query returns one value per
+    /// interval.
     pub fn new(from: TimestampNs, to: TimestampNs, interval_ms: i64) -> Self {
         Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms: interval_ms }
     }
@@ -157,8 +156,8 @@ impl QueryRangeInIntervals {
 
     /// Plans which precomputed profile totals to read from a partition, and returns two plans.
     ///
-    /// The first plan reads totals that are already added up over groups of processes, which are called pools. It is `None` if the query
-    /// cannot use them. The second plan reads the remaining series individually.
+    /// The first plan reads the totals of pools. It is `None` if the query cannot use them. The second plan reads the remaining series
+    /// individually.
     pub fn plan_profile_totals_reads(
         self,
         partition: &PartitionMeta,
@@ -195,8 +194,8 @@ impl QueryRangeInIntervals {
 }
 
 impl UsablePrecomputedSums {
-    /// Returns which sections of the table `pushes`, which holds precomputed profile totals, a query reads from a partition. Also returns
-    /// whether the query needs individual profiles too.
+    /// Returns which sections of the table `pushes` a query reads from a partition. Also returns whether the query needs individual
+    /// profiles too.
     pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<ProfileTotalsSectionId>, bool) {
         match self {
             Self::Stacks(cells) => {

@@ -20,7 +20,7 @@ pub async fn verify_block(
     tenant: &TenantId,
     ulid: crate::meta::Ulid,
 ) -> Result<Vec<String>, ReadError> {
-    // Opening checks `block.json` and the footers.
+    // Opening checks `block.json`, including the sizes of the footers that it embeds.
     let reader = BlockReader::open(bucket.clone(), tenant, ulid).await?;
     let mut faults = Vec::new();
     for file in &reader.meta().files {

@@ -8,8 +8,8 @@ use flamelake_model::TenantId;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 impl CatalogStore {
-    /// Like [`cached`](Self::cached), but does not count as a use. Background jobs that go through all tenants then do not keep idle ones
-    /// in the cache.
+    /// Like [`cached_state`](Self::cached_state), but does not count as a use. Background jobs that go through all tenants then do not keep
+    /// idle ones in the cache.
     pub fn peek_cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cache_for(tenant).peek(tenant)
     }

@@ -54,8 +54,8 @@ impl CatalogStore {
         }
     }
 
-    /// Whether a catalog has too many blocks for the committing process to write its checkpoints. The default limit is
-    /// 1,024 blocks. It decreases with `catalog.checkpoint-every`, because checkpoints are then written more often.
+    /// Whether a catalog has too many blocks for the committing process to write its checkpoints. The default limit is 1,024 blocks. A
+    /// lower `catalog.checkpoint-every` lowers it, because checkpoints are then written more often.
     fn is_large(&self, blocks: usize) -> bool {
         blocks as u64 > self.inner.config.checkpoint_every.saturating_pow(2) / 4
     }

@@ -47,7 +47,8 @@ pub struct Commit {
     /// The names of write-ahead logs that have been deleted completely. The catalog drops its record of how far each of them was flushed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
-    /// Moves the catalog to format 2. It is stored as the commit's `format`. See [`CatalogStore::upgrade_catalog_to_format_2`](crate::CatalogStore::upgrade_catalog_to_format_2).
+    /// Moves the catalog to format 2. It is stored as the commit's `format`. See
+    /// [`CatalogStore::upgrade_catalog_to_format_2`](crate::CatalogStore::upgrade_catalog_to_format_2).
     #[serde(skip)]
     pub upgrades: bool,
 }

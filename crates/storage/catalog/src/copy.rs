@@ -65,8 +65,8 @@ impl CatalogStore {
         Ok(damage.is_empty().then_some(state))
     }
 
-    /// Checks whether the catalog `state` has accidentally lost rows that its `backup_state` backup copy has. If that seems so, returns the
-    /// reason. `log_has_tenant_rows` returns whether the named write-ahead log has rows of the tenant.
+    /// Checks whether the catalog `state` has accidentally lost rows that its backup copy, `backup_state`, has. If that seems so, returns
+    /// the reason. `log_has_tenant_rows` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
     pub async fn find_mismatch_with_backup(
         &self,
@@ -84,9 +84,9 @@ impl CatalogStore {
         Ok(found)
     }
 
-    /// Whether the catalog may have forgotten the write-ahead logs of its `earlier` backup copy for a normal reason. That happens when all
-    /// their rows have expired or were deleted. A later commit then names one of those logs or their blocks. A catalog that was lost and
-    /// recreated has no such commit.
+    /// Whether the catalog may have forgotten the write-ahead logs of `earlier`, its backup copy, for a normal reason. That happens when
+    /// all their rows have expired or were deleted. A later commit then names one of those logs or their blocks. A catalog that was lost
+    /// and recreated has no such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,

@@ -91,8 +91,8 @@ pub struct DeleteCutoff {
 }
 
 impl DeleteCutoff {
-    /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_segment_by_log` has the last segment that is stored
-    /// in blocks, according to the catalog at `catalog_version`.
+    /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_segment_by_log` has the last segment
+    /// that is stored in blocks, according to the catalog at `catalog_version`.
     pub fn new(recorded_at_ms: i64, catalog_version: u64, last_segment_by_log: BTreeMap<String, u64>) -> Self {
         Self {
             format: DELETE_FORMAT_VERSION,
@@ -148,8 +148,8 @@ pub struct BlockEmptiedByDelete {
 impl BlockEmptiedByDelete {
     /// Creates the record for a block whose rewrite under the id `rewritten_block_id` left no rows.
     pub fn new(block: &BlockMeta, rewritten_block_id: Ulid) -> Self {
-        // If one flush wrote several blocks, they all have the same log ranges. Do not record the ranges then, because the rows of the
-        // other blocks would look deleted too.
+        // If one flush wrote several blocks, they all have the same log ranges. Except for the last of these blocks, do not record the
+        // ranges, because the rows of the other blocks would look deleted too.
         let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
         let format = if is_plain { DELETE_FORMAT_VERSION } else { block.version };

@@ -25,7 +25,7 @@ const SAVES_PER_PERIOD: u32 = 8;
 pub enum GracePeriodCondition {
     /// The block is live (queries read it), and is older than the retention period.
     Expired,
-    /// The block is live (queries read it), and is old enough for its profiles to be replaced by one sum per hour.
+    /// The block is live, and is old enough for its profiles to be replaced by one sum per hour.
     Summable,
     /// A file that a user has uploaded is older than the retention period. Unlike the other conditions, this one does not apply to blocks.
     ExpiredUpload,
@@ -65,7 +65,8 @@ impl GracePeriodProgress {
 /// The running grace periods of the tenants that this process cleans up, by tenant and condition.
 pub(crate) type GraceTimers = HashMap<(TenantId, GracePeriodCondition), GraceTimer>;
 
-/// Measures how long each block of one tenant has met one [`GracePeriodCondition`], such as "expired". All times are from the monotonic clock.
+/// Measures how long each block of one tenant has met one [`GracePeriodCondition`], such as "expired". All times are from the monotonic
+/// clock.
 #[derive(Clone, Debug)]
 pub(crate) struct GraceTimer {
     blocks: BTreeMap<Ulid, GracePeriodProgress>,
@@ -82,8 +83,8 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `is_sudden_by_block` are the ids of these
-    /// blocks. The grace period of every other block is reset.
+    /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `is_sudden_by_block` are their
+    /// ids. The grace period of every other block is reset.
     ///
     /// The value for each block says whether it met the condition suddenly instead of by ageing. It is stored as
     /// [`GracePeriodProgress::is_sudden`] when the block first appears.
@@ -122,8 +123,8 @@ impl CatalogStore {
         Ok(waits)
     }
 
-    /// Returns the blocks that have expired by ageing normally, and are waiting for their grace period to end. Blocks that expired because
-    /// the retention was lowered or the clock jumped are left out.
+    /// Returns the blocks that have aged normally, and will be deleted or replaced by hourly sums when their grace period ends. Blocks that
+    /// became due suddenly, for example because the retention was lowered or the clock jumped, are left out.
     #[boxed]
     pub async fn list_expiring_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         let mut blocks = BTreeSet::new();
@@ -134,8 +135,8 @@ impl CatalogStore {
         Ok(blocks)
     }
 
-    /// Whether the caller should call [`advance_grace_periods`](Self::advance_grace_periods) again soon. That is the case while a block's grace
-    /// period is running, or while the progress saved in the bucket is outdated.
+    /// Whether the caller should call [`advance_grace_periods`](Self::advance_grace_periods) again soon. That is the case while a block's
+    /// grace period is running, or while the progress saved in the bucket is outdated.
     pub fn has_pending_grace_periods(&self, tenant: &TenantId, condition: GracePeriodCondition) -> bool {
         let countdowns = self.inner.countdowns.lock();
         let countdown = countdowns.get(&(tenant.clone(), condition));

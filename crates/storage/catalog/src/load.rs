@@ -57,7 +57,8 @@ impl CatalogStore {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
-    /// Like [`load_without_periodic_object_listing`](Self::load_without_periodic_object_listing), but notices a lost catalog with a second small request instead of a listing.
+    /// Like [`load_without_periodic_object_listing`](Self::load_without_periodic_object_listing), but notices a lost catalog with a second
+    /// small request instead of a listing.
     #[boxed]
     pub async fn load_and_check_version_is_stored(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.load_without_periodic_object_listing(tenant).await?;

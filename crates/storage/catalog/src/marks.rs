@@ -11,8 +11,8 @@ use flamelake_block::meta::Ulid;
 
 use crate::{CatalogState, CatalogStore, Commit};
 
-/// The prefix that distinguishes the key of an [`UnflushedLogMarker`] from the name of a real write-ahead log. The two cannot collide, because
-/// ingester names contain no colon.
+/// The prefix that distinguishes the key of an [`UnflushedLogMarker`] from the name of a real write-ahead log. The two cannot collide,
+/// because ingester names contain no colon.
 const PREFIX: &str = "open:";
 /// The wildcard that stands for the log name in an [`UnflushedLogMarker`] that applies to all write-ahead logs.
 const ANY_LOG: &str = "*";
@@ -62,8 +62,7 @@ impl fmt::Display for UnflushedLogMarker {
 }
 
 impl Commit {
-    /// Creates a commit that adds the entries `markers_to_add`, removes the entries `markers_to_remove`, and changes no blocks. Each entry says that a
-    /// write-ahead log may hold unflushed rows.
+    /// Creates a commit that adds `markers_to_add`, removes `markers_to_remove`, and changes no blocks.
     pub fn for_unflushed_log_markers(
         markers_to_add: &[UnflushedLogMarker],
         markers_to_remove: &[UnflushedLogMarker],
@@ -82,14 +81,14 @@ impl CatalogState {
 }
 
 impl CatalogStore {
-    /// Generates a new [`UnflushedLogMarker`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only once a commit
-    /// has added it to the catalog.
+    /// Generates a new [`UnflushedLogMarker`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only
+    /// once a commit has added it to the catalog.
     pub fn new_unflushed_log_marker(&self, log_name: &str) -> UnflushedLogMarker {
         UnflushedLogMarker { log: log_name.to_owned(), id: self.new_id() }
     }
 
-    /// Generates an [`UnflushedLogMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other marks
-    /// with it.
+    /// Generates an [`UnflushedLogMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other
+    /// marks with it.
     pub(crate) fn new_mark_for_all_logs(&self) -> UnflushedLogMarker {
         self.new_unflushed_log_marker(ANY_LOG)
     }

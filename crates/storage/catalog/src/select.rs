@@ -87,8 +87,8 @@ impl<'a> Selection<'a> {
         let meta = &self.candidates[at].meta;
         let rows = RowSet::from_block(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
         // Rows of a block that a delete request has emptied are not needed, so they are normally subtracted. Do not subtract them if this
-        // block is one of several from one flush. The emptied block may be the last block of that flush, which has the same log ranges but
-        // different services.
+        // block is one of several from one flush, and not the last. The emptied block may be the last block of that flush, which has the
+        // same log ranges but different services.
         if is_non_final_block_of_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 

@@ -13,7 +13,7 @@ use crate::changes::to_status;
 
 impl BlockCounter<'_> {
     /// Counts the day's profiles again, and updates `usage`. `blocks` are the blocks that the catalog lists for that day. Nothing is read
-    /// if they are the same as at the last count.
+    /// if they are the same as at the last count, unless that count was an estimate.
     pub(super) async fn recount_day(
         &self,
         tenant: &TenantId,

@@ -190,8 +190,8 @@ impl BlockReader {
         let has_index = self.is_series_and_profile_index_cached(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
-            // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows that
-            // are missing.
+            // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows
+            // that are missing.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);
             if columns.is_empty() || !self.has_table(table) || (is_by_series && has_index) {
                 continue;

@@ -1,7 +1,7 @@
 //! One file of a block. Byte ranges are fetched in whole checksum chunks and verified before use.
 //!
-//! The ranges that a query needs can be prefetched for all partitions at once. As long as the [`Prefetch`] is held, reads of these ranges are
-//! served from memory, and concurrent queries share it.
+//! The ranges that a query needs can be prefetched for all partitions at once. As long as the [`Prefetch`] is held, reads of these ranges
+//! are served from memory, and concurrent queries share it.
 
 use std::io;
 use std::ops::Range;

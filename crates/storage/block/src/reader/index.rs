@@ -30,8 +30,7 @@ pub(super) struct SeriesIndex {
     scales: Vec<i64>,
     /// For each series, the range of its rows in the partition's list of profiles. The ranges are in order and cover the whole partition.
     ranges: Vec<Range<u32>>,
-    /// The first series of each run, in order. A run is a sequence of series with the same profile type. The runs cover the whole
-    /// partition.
+    /// The first series of each run, in order. The runs cover the whole partition.
     runs: Vec<u32>,
     label_bytes: usize,
 }
@@ -104,17 +103,17 @@ impl<'a> PartitionIndex<'a> {
         rows.get(start..end).unwrap_or_default()
     }
 
-    /// Returns the number of runs. A run is a sequence of series with the same profile type.
+    /// Returns the number of runs.
     pub(super) fn runs(self) -> usize {
         self.series.runs.len()
     }
 
-    /// Returns the index of the run that contains a series. A run is a group of consecutive series with the same profile type.
+    /// Returns the index of the run that contains a series.
     pub(super) fn run_of(self, series: u32) -> usize {
         self.series.runs.partition_point(|start| *start <= series).saturating_sub(1)
     }
 
-    /// Returns the series in a run, which is a sequence of series with the same profile type.
+    /// Returns the series in a run.
     pub(super) fn series_of(self, run: usize) -> Range<u32> {
         let end = self.series.ranges.len() as u32;
         let at = |run: usize| self.series.runs.get(run).copied().unwrap_or(end);
@@ -140,7 +139,7 @@ impl<'a> PartitionIndex<'a> {
     }
 }
 
-/// Returns the first series of each run (a sequence of series with the same profile type).
+/// Returns the first series of each run.
 ///
 /// Series are sorted by labels, and `__profile_type__` sorts early. So equal types are adjacent, unless label names begin with capitals.
 /// Many short runs are not worth caching separately, so they are treated as one run.

@@ -41,7 +41,7 @@ impl Rollup {
     }
 }
 
-/// A time range, split into the parts that rollups (precomputed sums) cover and the gaps between them.
+/// A time range, split into the parts that rollups cover and the gaps between them.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct RollupCover {
     pub(super) rollups: Vec<Rollup>,
@@ -164,7 +164,7 @@ impl<'a> SumSources<'a> {
     }
 }
 
-/// Converts each rollup (a precomputed sum) to a profile row whose timestamp is the start of the rollup's time interval.
+/// Converts each rollup to a profile row whose timestamp is the start of the rollup's time interval.
 pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
     let profile = |rollup: &Rollup| ProfileRow {
         time_ns: rollup.time_ns,

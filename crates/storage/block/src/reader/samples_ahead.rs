@@ -50,8 +50,8 @@ impl SampleFetchPlan {
         rows
     }
 
-    /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first partition is
-    /// included even if it is larger. `partition_numbers` must be ascending.
+    /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first
+    /// partition is included even if it is larger. `partition_numbers` must be ascending.
     #[boxed]
     pub async fn first_partitions_within_byte_limit<'p>(
         &self,
@@ -158,8 +158,8 @@ impl BlockReader {
     }
 
     /// Like [`plan_sample_fetch`](Self::plan_sample_fetch), but for a query that reads precomputed sums of whole services. Such a query
-    /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `intervals`. The samples of individual series are
-    /// fetched only for the times that these sums do not cover.
+    /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `intervals`. The samples of individual series
+    /// are fetched only for the times that these sums do not cover.
     #[boxed]
     pub async fn plan_service_rollup_fetch(
         &self,
@@ -199,8 +199,8 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Returns the rows that [`samples`](Self::samples) and [`read_summed_samples`](Self::read_summed_samples) will have to fetch, because
-    /// they are not cached.
+    /// Returns the rows that [`read_sample_batches`](Self::read_sample_batches) and [`read_summed_samples`](Self::read_summed_samples) will
+    /// have to fetch, because they are not cached.
     async fn missing_rows(
         &self,
         part: u16,

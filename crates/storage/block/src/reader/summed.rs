@@ -15,12 +15,12 @@ use super::samples::{Piece, Samples, batches, emit_cached, piece_positions, piec
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// If the rollups (precomputed sums) of one profile type in a partition have at most this many rows, they are all cached together.
-/// Otherwise only the rollups that queries read are cached.
+/// If the rollups of one profile type in a partition have at most this many rows, they are all cached together. Otherwise only the rollups
+/// that queries read are cached.
 const KEPT_SUMS_MAX: u64 = 256 * 1024;
 
 impl BlockReader {
-    /// Like [`samples`](Self::samples) without the span and trace ids, but reads rollups (precomputed sums over time) where possible. Each
+    /// Like [`read_sample_batches`](Self::read_sample_batches) without the span and trace ids, but reads rollups where possible. Each
     /// rollup is passed to `sink` as one profile at the start of its time interval. Rollups and profiles come in no particular order.
     pub async fn read_summed_samples(
         &self,

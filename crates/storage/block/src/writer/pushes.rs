@@ -21,8 +21,7 @@ const REDUCTION_MIN: usize = 6;
 /// The range of the ratio of elapsed time to profiled time in which a process counts as continuously profiled. For example, 10 seconds of
 /// profiles in every 11 seconds give 1.1. A higher ratio means that profiles are missing, and they could be in another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
-/// How much the processes that are added up into one group may differ in their ratio of elapsed time to profiled time. That ratio is called
-/// the weight. Queries use the same tolerance when they group processes by weight.
+/// How much the weights of the processes in one pool may differ. Queries use the same tolerance when they group processes by weight.
 const WEIGHT_TOLERANCE: f64 = 0.02;
 
 /// The profiles of one series, in the order of time.
@@ -36,8 +35,8 @@ struct Pool {
     processes: Vec<Vec<u32>>,
     /// The sum of the absolute values of the totals of all profiles in this group. Each process adds 1 more, so that the sum is never 0.
     cost: f64,
-    /// The numerator of the group's average ratio of elapsed time to profiled time, whose denominator is `cost`. Each process adds its own
-    /// ratio, multiplied by its share of `cost`.
+    /// The pool's average weight is this sum divided by `cost`. Each process adds its own weight, multiplied by what it has added to
+    /// `cost`.
     weighted_cost: f64,
 }
 

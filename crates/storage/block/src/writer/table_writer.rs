@@ -42,8 +42,8 @@ const TREE_PAGE_ROWS_MAX: usize = 65_536;
 const RUN_ROWS_MIN: usize = 16;
 /// Number of rows on which the candidate encodings are tried.
 const TRIAL_ROWS: usize = 8192;
-/// The encodings to try for a [`ColumnEncoding::Measured`] column. `None` means dictionary encoding. `BYTE_STREAM_SPLIT` is often smaller, but
-/// Spark, Trino and DuckDB 1 do not read it for integers.
+/// The encodings to try for a [`ColumnEncoding::Measured`] column. `None` means dictionary encoding. `BYTE_STREAM_SPLIT` is often smaller,
+/// but Spark, Trino and DuckDB 1 do not read it for integers.
 const CANDIDATES: [Option<Encoding>; 3] = [Some(Encoding::DELTA_BINARY_PACKED), Some(Encoding::PLAIN), None];
 
 pub(super) struct TableWriter {
