@@ -132,8 +132,9 @@ impl CatalogStore {
             ..Commit::default()
         };
         let outcome = self.commit(tenant, commit).await?;
-        // If the commit was rejected, delete the output blocks, but only if the catalog still lists all input blocks. A missing input can
-        // mean that an earlier attempt succeeded and the catalog later lost that commit. The outputs may then be the only copy of the rows.
+        // If the commit was rejected, delete the output blocks, but only if the catalog still knows all inputs, as live or removed. An
+        // unknown input can mean that an earlier attempt succeeded and the catalog later lost that commit. The outputs may then be the only
+        // copy of the rows.
         if let CatalogCommitOutcome::Invalid { state, .. } = &outcome
             && input_blocks.iter().all(|block| state.lists_block(*block))
             && !output_blocks.iter().any(|meta| state.lists_block(meta.ulid))

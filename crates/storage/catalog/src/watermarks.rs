@@ -10,7 +10,7 @@ use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
 impl CatalogStore {
     /// Makes the catalog forget how far the write-ahead logs of departed ingesters were flushed. An ingester has departed if it is not in
-    /// `cluster_member_names`. A log is forgotten only once the bucket has no segment of it, and no block with its rows.
+    /// `cluster_member_names`. A log is forgotten only when the bucket has no segment of it, and the catalog has no block with its rows.
     ///
     /// Such a log may be on a disk that is attached again later, and would then be replayed from its start. No row is counted twice,
     /// because the rows that were flushed from the log have all expired. Rows before `retention_cutoff_ms`, in Unix milliseconds, are past

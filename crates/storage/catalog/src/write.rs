@@ -91,7 +91,8 @@ impl CatalogStore {
         Ok(Arc::clone(outcome.state()))
     }
 
-    /// Whether `catalog.format-max` allows the format that [`upgrade_catalog_to_protect_retention`](Self::upgrade_catalog_to_protect_retention) needs.
+    /// Whether `catalog.format-max` allows the format that
+    /// [`upgrade_catalog_to_protect_retention`](Self::upgrade_catalog_to_protect_retention) needs.
     pub fn can_upgrade_catalog_to_protect_retention(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }

@@ -48,7 +48,8 @@ pub trait DurableEntrySink: Send + Sync + 'static {
     /// Called when a new write-ahead log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment
     /// numbers start again.
     ///
-    /// The first call happens before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed sync.
+    /// The first call happens before [`Journal::start`] returns. Further calls happen only for a log on a disk, after a failed write or
+    /// sync has ended it.
     fn epoch_began(&self, _log_name: &str) {}
 
     /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
@@ -180,7 +181,8 @@ impl Journal {
         self.append_with_attachment(entry, None).await
     }
 
-    /// Like [`append`](Self::append). The attachment is passed to [`DurableEntrySink::apply`] with the entry, or dropped if the entry is not applied.
+    /// Like [`append`](Self::append). The attachment is passed to [`DurableEntrySink::apply`] with the entry, or dropped if the entry is
+    /// not applied.
     pub async fn append_with_attachment(
         &self,
         entry: JournalEntry,
@@ -245,7 +247,8 @@ impl Journal {
     }
 
     /// Returns the size of this process's log data that is not known to be in blocks. Data counts until it is passed to
-    /// [`delete_flushed_segments`](Self::delete_flushed_segments). Flush well before the size reaches `log.bytes-max`, at which pushes are refused.
+    /// [`delete_flushed_segments`](Self::delete_flushed_segments). Flush well before the size reaches `log.bytes-max`, at which pushes are
+    /// refused.
     pub fn unflushed_bytes(&self) -> u64 {
         self.shared.uncovered.lock().bytes()
     }
@@ -256,14 +259,14 @@ impl Journal {
         self.shared.uncovered.lock().oldest(keep_bytes)
     }
 
-    /// Deletes the segments of the current log up to and including the number `last_seq`, but never the newest segment. Their rows must
-    /// already be in blocks, for every tenant.
+    /// Deletes the segments of the current log up to and including the number `last_seq`. Their rows must already be in blocks, for every
+    /// tenant. Some segments may stay, as [`WritableLog::delete_through`] describes.
     pub async fn delete_flushed_segments(&self, last_seq: u64) -> Result<(), JournalError> {
         self.delete_flushed_segments_of_log(&self.log_name(), last_seq).await
     }
 
-    /// Like [`delete_flushed_segments`](Self::delete_flushed_segments), but for any log that this process has written, including those that accept no more
-    /// writes.
+    /// Like [`delete_flushed_segments`](Self::delete_flushed_segments), but for any log that this process has written, including those that
+    /// accept no more writes.
     #[boxed]
     pub async fn delete_flushed_segments_of_log(&self, log_name: &str, last_seq: u64) -> Result<(), JournalError> {
         self.shared.mark_covered(log_name, last_seq);

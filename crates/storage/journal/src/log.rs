@@ -93,7 +93,7 @@ impl From<SegmentPutError> for JournalError {
     }
 }
 
-/// A write-ahead log that is open for appending. Only the ingester that created it uses it. Make only one call at a time.
+/// A write-ahead log that is open for appending. Only the ingester that created it uses it. Write only one segment at a time.
 #[async_trait]
 pub trait WritableLog: Send + Sync + 'static {
     /// Makes the segment number `seq` durable, which must directly follow the previous one. Does not return while the outcome is unknown.
@@ -101,7 +101,7 @@ pub trait WritableLog: Send + Sync + 'static {
     async fn put(&self, seq: u64, bytes: Bytes) -> Result<(), SegmentPutError>;
 
     /// Deletes the segments with numbers up to and including `seq`, in ascending order. A segment stays if it shares a file with a later
-    /// segment that is still needed. The newest segment is never deleted.
+    /// segment that is still needed. In a bucket, the newest segment always stays. On a disk, the newest file stays, but it may be empty.
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError>;
 
     /// Ensures that later segments share no file or object with earlier ones, so that all earlier ones can be deleted.

@@ -328,8 +328,8 @@ struct OldObjectLog {
 }
 
 impl OldObjectLog {
-    /// Puts the log's end marker (a tombstone) after the segment `highest`. If new segments have taken the next numbers meanwhile, it goes
-    /// after them. Returns the marker's number.
+    /// Puts the log's end marker after the segment `highest`. If new segments have taken the next numbers meanwhile, it goes after them.
+    /// Returns the marker's number.
     async fn put_tombstone(&self, highest: u64) -> Result<u64, JournalError> {
         let mut at = highest + 1;
         let mut absent = 0;
@@ -358,7 +358,7 @@ impl OldObjectLog {
         Err(JournalError::Contradiction { key: key_of(&self.id, at) })
     }
 
-    /// Returns the highest segment number of the log, and whether that object is the end marker (a tombstone).
+    /// Returns the highest segment number of the log, and whether that object is the end marker.
     async fn end(&self) -> Result<(u64, bool), JournalError> {
         let Some((highest, _)) = self.shared.list(&self.id).await?.pop() else { return Ok((0, false)) };
         let sealed = self

@@ -9,8 +9,8 @@ use crate::log::{LogId, LogStore, ReplayableLog};
 use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-/// The write-ahead log of an earlier ingester run (an epoch), which can be replayed. After [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number), no process can append to
-/// it.
+/// The write-ahead log of an earlier ingester run, which can be replayed. After
+/// [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number), no process can append to it.
 pub struct LogOfEarlierRun {
     id: LogId,
     log: Box<dyn ReplayableLog>,
@@ -63,7 +63,8 @@ impl LogOfEarlierRun {
         self.log.seal().await
     }
 
-    /// Streams the segments with a number above `after_segment_number`, in order. Call [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number) first.
+    /// Streams the segments with a number above `after_segment_number`, in order. Call
+    /// [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number) first.
     ///
     /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless its
     /// rows are in blocks. The stream continues after both. [`JournalError::Vanished`] means that another process has flushed and deleted

@@ -25,7 +25,7 @@ const CODEC_STORED: u8 = 0;
 const CODEC_LZ4: u8 = 1;
 /// The highest compression ratio that LZ4 can reach.
 const LZ4_RATIO_MAX: usize = 255;
-/// Maximum size of a segment's body after which the encoder keeps its buffers for reuse. After a larger body, it frees them.
+/// The encoder keeps its buffers for reuse, unless it has just encoded a body larger than this.
 const KEPT_BYTES_MAX: usize = 2 << 20;
 
 /// The encoded profiles of one push for one tenant.
@@ -55,7 +55,7 @@ pub struct WriteAheadLogSegment {
     pub ingester: String,
     /// Whether this segment is the end marker of its log. It then has no entries, and no segment can follow it.
     pub tombstone: bool,
-    /// The entries, in order of arrival.
+    /// The entries. Those of each tenant are in order of arrival.
     pub entries: Vec<JournalEntry>,
 }
 
@@ -161,7 +161,7 @@ impl WriteAheadLogSegment {
         PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
     }
 
-    /// Whether `bytes` start with a valid tombstone (the empty segment that marks the end of a log).
+    /// Whether `bytes` start with a valid tombstone.
     pub fn is_end_of_log_marker(bytes: &[u8]) -> bool {
         check(bytes).is_ok_and(|header| header.tombstone)
     }

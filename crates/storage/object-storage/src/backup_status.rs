@@ -48,8 +48,8 @@ pub struct BackupRunResult {
     pub began_ms: i64,
     /// When the run ended, in Unix milliseconds.
     pub ended_ms: i64,
-    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS_PLACEHOLDER`] in `outcomes` applies to each tenant that has no
-    /// entry of its own.
+    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS_PLACEHOLDER`] in `outcomes` applies to each tenant that
+    /// has no entry of its own.
     pub covers_all: bool,
     /// The outcome for each tenant name, or for [`ALL_TENANTS_PLACEHOLDER`].
     pub outcomes: BTreeMap<String, BackupOutcome>,

@@ -401,8 +401,8 @@ impl Bucket {
         Ok(())
     }
 
-    /// Starts a multipart upload, which replaces any existing object. It is invisible until [`ObjectUpload::finish`]. Use it only for names that
-    /// no other writer uses.
+    /// Starts a multipart upload, which replaces any existing object. It is invisible until [`ObjectUpload::finish`]. Use it only for names
+    /// that no other writer uses.
     #[boxed]
     pub async fn start_upload(&self, key: &str) -> Result<ObjectUpload, StorageError> {
         let path = self.path("upload", key)?;

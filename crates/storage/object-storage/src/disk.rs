@@ -9,8 +9,8 @@ use flamelake_runtime::clock::SharedClock;
 /// Limits the disk space that is kept free to the disk's size divided by this number, so that a small volume stays usable. For example, a
 /// 10 GiB disk keeps at most 0.5 GiB free.
 const RESERVE_SHARE: u64 = 20;
-/// The margin from which a disk has plenty of free space, so that a measurement is reused for a short time. The margin is counted above
-/// twice `storage.filesystem.reserve-bytes`. A disk is assumed not to fill up by this amount in that time.
+/// A disk has plenty of space if more than this is free, beyond twice `storage.filesystem.reserve-bytes`. The measurement is then reused
+/// for a short time, in which the disk is assumed not to fill up by this amount.
 const PLENTY_BYTES: u64 = 4 << 30;
 /// How long a measurement of the free disk space is reused if it found plenty of space. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;
@@ -18,7 +18,7 @@ const PLENTY_FOR_MS: u64 = 1000;
 /// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FreeSpaceLevel {
-    /// The free space is at or below the reserve (`storage.filesystem.reserve-bytes`). New data is refused.
+    /// The free space is below the reserve (`storage.filesystem.reserve-bytes`). New data is refused.
     Reserve,
     /// The free space is below twice the reserve. Expired data is deleted without waiting for its grace period.
     Little,

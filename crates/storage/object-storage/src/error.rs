@@ -7,7 +7,7 @@ use crate::failure::{Failure, RootCause};
 const FREE_SPACE: &str = "free some space, and writing resumes automatically; to let a single server delete its oldest profiles instead, set \
     compactor.retention-size below the size of the disk";
 
-/// A failed operation on an object. `key` is the object's full key.
+/// A failed operation on an object. `key` is relative to the bucket's prefix.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// There is no such object.

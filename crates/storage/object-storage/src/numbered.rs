@@ -115,7 +115,8 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
 
     /// Whether the document has a newer version than `version`. This is one small request.
     ///
-    /// Old versions are deleted, so the answer is reliable only within [`Self::CHANGE_DETECTION_WINDOW`] after `version` was known to be the newest.
+    /// Old versions are deleted, so the answer is reliable only within [`Self::CHANGE_DETECTION_WINDOW`] after `version` was known to be
+    /// the newest.
     pub async fn has_newer_version(&self, tenant: &TenantId, version: &DocumentVersionId) -> Result<bool, StatusError> {
         let next = self.bucket.get_object_metadata(&self.key(tenant, version.number.saturating_add(1))).await;
         Ok(next.map_err(|error| StatusError::from_error_with_code(&error))?.is_some())

@@ -14,8 +14,8 @@ pub(crate) fn check_label_strings(count: usize) -> Result<(), ProfileSourceError
     Ok(process_bounds().check_label_count(count)?)
 }
 
-/// Fails if a result has more label sets than [`ResultSizeLimits::labels`] allows. Sets and values share one limit, because label values are
-/// sometimes read as sets with one label.
+/// Fails if a result has more label sets than [`ResultSizeLimits::labels`] allows. Sets and values share one limit, because label values
+/// are sometimes read as sets with one label.
 pub(crate) fn check_label_sets(count: usize) -> Result<(), ProfileSourceError> {
     check_label_strings(count)
 }

@@ -98,8 +98,7 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// Prepares the two scans of a partition. The first covers the groups of similar processes whose pushes the block has already added up,
-    /// called pools. The second covers the remaining series.
+    /// Prepares the two scans of a partition. The first covers the pools, and the second covers the remaining series.
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
@@ -170,8 +169,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Adds each selected pool as if it were one process, with the labels of the pool's first process. A pool is a group of similar
-    /// processes whose pushes the block has already added up.
+    /// Adds each selected pool as if it were one process, with the labels of the pool's first process.
     ///
     /// Labels that differ within one push of a pool are added to `new_labels`. They must not be used to tell processes apart outside the
     /// pool either.

@@ -18,7 +18,8 @@ use crate::{
 /// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
 /// reads.
 ///
-/// Fails with [`ProfileSourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
+/// Fails with [`ProfileSourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a
+/// limit.
 #[boxed]
 pub async fn execute(
     source: &dyn ProfileSource,

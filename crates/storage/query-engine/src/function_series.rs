@@ -142,7 +142,7 @@ impl Groups {
     }
 }
 
-/// Reads the samples of one partition (one service's data), a few time buckets at a time. Such a batch of time buckets is called a slice.
+/// Reads the samples of one partition, a few time buckets at a time. Such a batch of time buckets is called a slice.
 struct SliceReader<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,

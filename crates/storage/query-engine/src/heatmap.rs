@@ -17,8 +17,7 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::{ProfileSource, ProfileSourceError};
 use flamelake_runtime::yield_to_other_tasks;
 
-/// Returns one dot (a time and a value) per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the
-/// groups are sorted.
+/// Returns one dot per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the groups are sorted.
 pub(crate) async fn query_heatmap(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -99,8 +98,8 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
     }
 }
 
-/// Collects the heatmap's dots (one per profile or span) for each combination of `group_by` label values. It also maps the series of the
-/// current partition to these groups.
+/// Collects the heatmap's dots for each combination of `group_by` label values. It also maps the series of the current partition to these
+/// groups.
 struct Groups<'a> {
     query: &'a HeatmapQuery,
     groups: HashMap<Vec<Option<String>>, usize>,

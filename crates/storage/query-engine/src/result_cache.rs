@@ -5,8 +5,8 @@
 //!
 //! - The memory of a call trie is counted once, however many entries refer to it.
 //! - An entry that a query is still using is not evicted, because that would not free any memory.
-//! - A query evicts only entries that have not been used since the query began. If its results do not all fit, the first ones stay and the
-//!   later ones are not cached. Plain LRU would evict each entry just before the next refresh needs it.
+//! - To store an intermediate result, a query evicts only entries that have not been used since the query began. If its results do not all
+//!   fit, the first ones stay and the later ones are not cached. Plain LRU would evict each entry just before the next refresh needs it.
 //! - A *final* result, such as the answer for four weeks, outlasts the intermediate results of single blocks. Otherwise the blocks at the
 //!   ends of a moving range, which are summed anew for each refresh, would push it out of a small cache.
 
@@ -27,7 +27,8 @@ use xxhash_rust::xxh3::xxh3_128;
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// Estimated memory overhead of one cache entry, excluding its value.
 const ENTRY_BYTES: usize = 384;
-/// How many queries in a row spare an unused final result when they need room. It is more than one page of the web UI sends.
+/// How many queries in a row spare an unused final result when they need room. The number exceeds the queries that one page of the web UI
+/// sends.
 const FINAL_RESULT_REPRIEVES: u32 = 32;
 
 /// A value that can be stored in a [`SharedQueryResultCache`].
@@ -35,8 +36,7 @@ pub trait CacheableQueryResult: Any + Send + Sync {
     /// Returns the memory of the value in bytes. This excludes the call tries (trees of call paths) that it shares with other values, which
     /// [`list_tries`](Self::list_tries) returns.
     fn own_bytes(&self) -> usize;
-    /// Returns the call tries (trees of all call paths of a partition) that the value refers to. Several cached values may share one, so
-    /// its memory is counted separately.
+    /// Returns the call tries that the value refers to. Several cached values may share one, so its memory is counted separately.
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
         Vec::new()
     }
@@ -84,8 +84,8 @@ pub struct ResultCacheHandleForQuery {
 struct Access {
     cache: SharedQueryResultCache,
     tenant: TenantId,
-    /// The value that the cache's access counter had when the query began. The query may evict only entries that have not been used
-    /// after that.
+    /// The value that the cache's access counter had when the query began. Its intermediate results may evict only entries that have not
+    /// been used after that.
     began: u64,
     now: Duration,
 }
@@ -121,8 +121,7 @@ enum FinalResults {
 struct Entries {
     by_slot: HashMap<Slot, Entry, RandomState>,
     by_use: BTreeMap<u64, Slot>,
-    /// For each call trie (a shared tree of call paths), the number of cache entries that refer to it. The key is the trie's memory
-    /// address.
+    /// For each call trie, the number of cache entries that refer to it. The key is the trie's memory address.
     holders: HashMap<usize, usize, RandomState>,
     uses: u64,
     bytes: usize,
@@ -180,8 +179,9 @@ impl ResultCacheHandleForQuery {
         self.insert_with_reprieves(key, value, 0)
     }
 
-    /// Stores a final result: one that was computed from many blocks, and that makes their intermediate results unnecessary. It may
-    /// evict those of its own query too, and it is evicted much later than they are. Returns false if the cache has no room for it.
+    /// Stores a final result: one that was computed from many blocks, and that makes their intermediate results unnecessary. It may even
+    /// evict the intermediate results of its own query, and it stays cached much longer than they do. Returns false if the cache has no
+    /// room for it.
     pub fn insert_final_result<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
         self.insert_with_reprieves(key, value, FINAL_RESULT_REPRIEVES)
     }

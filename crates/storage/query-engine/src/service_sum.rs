@@ -151,8 +151,8 @@ impl SummedSamplesOfServiceBuilder {
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the summed samples, and true if they include everything that was added. The flag is false if [`Self::add_samples_and_return_full_sums`] reached the
-    /// memory limit, and has already returned some of the sums.
+    /// Returns the summed samples, and true if they include everything that was added. The flag is false if
+    /// [`Self::add_samples_and_return_full_sums`] reached the memory limit, and has already returned some of the sums.
     pub fn finish_and_report_if_complete(&self) -> (SummedSamplesOfService, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;

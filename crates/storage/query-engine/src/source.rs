@@ -20,7 +20,7 @@ use crate::CacheKey;
 pub enum PartitionContentId {
     /// A block and the number of its partition. These rows and their symbols never change.
     Block(Ulid, u16),
-    /// A partition in an ingester's head (the rows that are still in memory).
+    /// A partition in an ingester's head.
     Head {
         /// The partition's revision. It changes with every change to the partition, and no other partition has the same value.
         revision: u64,

@@ -72,8 +72,7 @@ pub(crate) async fn function_tree(
     Ok(tree)
 }
 
-/// Returns symbols that have a call trie (the tree of all call paths, in preorder). That is `symbols` itself if it has one, and otherwise a
-/// cached or newly built copy.
+/// Returns symbols that have a call trie. That is `symbols` itself if it has one, and otherwise a cached or newly built copy.
 pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &ResultCacheHandleForQuery) -> Arc<dyn SymbolSource> {
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }

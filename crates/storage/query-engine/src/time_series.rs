@@ -135,8 +135,8 @@ struct Buckets<'a> {
     /// If a retried push was stored twice, it occurs twice in that series. It is then counted twice, just as its value is added twice. One
     /// map per partition is enough, because all series of a profile are in the same partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
-    /// Whether each row of the partition is the sum of an hour of profiles, as in old blocks. Such a row counts as the number of profiles
-    /// that it sums, and is never returned as an exemplar (an example profile).
+    /// Whether each row of the partition is the sum of an hour of profiles. Such a row counts as the number of profiles that it sums, and
+    /// is never returned as an exemplar (an example profile).
     is_hourly: bool,
     /// Whether the query requests exemplars.
     exemplars: bool,

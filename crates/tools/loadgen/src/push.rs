@@ -38,8 +38,8 @@ struct Outcome {
 impl PushRun {
     /// Creates the clients for a server, and records the server's CPU time as the baseline.
     pub(crate) fn new(server: &Server, connections: usize) -> anyhow::Result<Self> {
-        // Create the clients before the clock starts. Each one loads the system's certificates, which would delay the first responses and make
-        // the server look slow.
+        // Create the clients before the clock starts. Each one loads the system's certificates, which would delay the first responses and
+        // make the server look slow.
         Ok(Self {
             connections: (0..connections.max(1)).map(|_| server.connect()).collect::<anyhow::Result<_>>()?,
             process: server.process.clone(),

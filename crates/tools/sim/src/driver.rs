@@ -643,7 +643,7 @@ impl Driver {
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
         let names = self.kinds.values().filter(|kind| **kind == ProcessKind::FrontEnd).count();
-        // Deleted profiles can reappear until their delete request has recorded that it is finished. The check waits for that.
+        // A round counts only if it begins after every delete has finished, so that it would notice deleted profiles that come back.
         let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
         let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
         let is_slow = self.final_check.phase == 1 || why.is_some();

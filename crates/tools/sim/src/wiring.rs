@@ -1,4 +1,4 @@
-//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::Lifecycle`, as in the server, but with short
+//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::ProcessLifecycle`, as in the server, but with short
 //! intervals.
 
 use std::sync::Arc;

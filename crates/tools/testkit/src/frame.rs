@@ -9,8 +9,8 @@ use flamelake_pprof::frame::{
     Function, Line, Location, Mapping, ProfileFrame, SampleRangeWithEqualLabels, StringTable, ValueType,
 };
 
-/// Builds a profile frame (the form in which distributors send a profile to ingesters) for one service. Each call of [`start_series`](Self::start_series)
-/// starts a new group of samples with its own labels.
+/// Builds a profile frame for one service. Each call of [`start_series`](Self::start_series) starts a new group of samples with its own
+/// labels.
 #[derive(Clone, Debug)]
 pub struct ProfileFrameBuilder {
     service: String,

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-/// Compares `actual` with a golden file. `dir` is the caller's [`cargo_package_dir`](crate::cargo_package_dir), and `file` is relative to it.
+/// Compares `actual` with a golden file. `dir` is the caller's [`cargo_package_dir`](crate::cargo_package_dir), and `file` is relative to
+/// it.
 ///
 /// # Panics
 /// If the file is missing or differs. The message shows the first line that differs.

@@ -174,7 +174,7 @@ impl ProfileBuilder {
         self.add_sample_with_labels(stack, values, |_| {})
     }
 
-    /// Adds a sample with labels, for example `.sample("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
+    /// Adds a sample with labels, for example `.add_sample_with_labels("main;a", &[1], |s| { s.label("k", "v").span(7); })`.
     pub fn add_sample_with_labels(
         mut self,
         stack: &str,

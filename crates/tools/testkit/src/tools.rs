@@ -95,8 +95,8 @@ pub fn check_real_clock_or_skip_test(test_name: &str) -> bool {
 /// Reports a test as skipped because it needs a tool that `make test` should have installed or built. `installer` is the program that `make
 /// test` uses for that, such as `npm`.
 ///
-/// If the installer is on `PATH`, the installation should have worked, so the skip is reported as [`MissingTestPrerequisite::Tool`]. Otherwise it is
-/// reported as [`MissingTestPrerequisite::Machine`].
+/// If the installer is on `PATH`, the installation should have worked, so the skip is reported as [`MissingTestPrerequisite::Tool`].
+/// Otherwise it is reported as [`MissingTestPrerequisite::Machine`].
 pub fn skip_test_for_missing_tool(test_name: &str, installer: &str, reason: impl Display) {
     if is_on_path(installer) {
         report_skipped_test(test_name, MissingTestPrerequisite::Tool, reason);

@@ -30,8 +30,8 @@ enum Item {
 #[derive(Debug, Default)]
 struct Scan {
     items: Vec<Item>,
-    /// The offset at which the last valid segment ends. The bytes after it are preallocated space or a partly written
-    /// segment. They count as damage if a later file has valid segments.
+    /// The offset at which the last valid segment ends. The bytes after it are preallocated space or a partly written segment. They count
+    /// as damage if they are not all zero and a later file exists.
     end: usize,
 }
 

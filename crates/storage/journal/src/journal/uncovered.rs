@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The list of unflushed log data combines consecutive segments into one item, to keep the list short. This is the maximum total size of
-/// the segments in one item.
+/// The list of unflushed log data combines consecutive segments into one item, to keep the list short. An item accepts no further segment
+/// once it has reached this size.
 const STEP_BYTES_MAX: u64 = 1 << 20;
 /// Minimum number of items into which the list of unflushed log data divides a full log (`log.bytes-max`). With that many items, the oldest
 /// part of the log can be flushed separately.

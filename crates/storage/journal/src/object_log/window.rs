@@ -13,12 +13,11 @@ const SEGMENTS_PER_CONNECTION: usize = 8;
 /// Minimum wait for a segment that counts as a sign of an overloaded store (a stall). After a stall, fewer requests are sent concurrently.
 /// Timeouts cannot serve as that sign, because the bucket client retries them itself and they appear here only as long waits.
 const STALL: Duration = Duration::from_secs(1);
-/// A wait for a segment counts as a sign of overload (a stall) only if it is also this many times as long as the fastest request. A store
-/// that is always slow needs more concurrent requests, not fewer.
+/// A wait for a segment counts as a stall only if it is also this many times as long as the fastest request. A store that is always slow
+/// needs more concurrent requests, not fewer.
 const STALL_FACTOR: u32 = 4;
 
-/// Controls how many segments are fetched concurrently. The number doubles with each round trip, and is halved whenever the reader has to
-/// wait unusually long (a stall).
+/// Controls how many segments are fetched concurrently. The number doubles with each round trip, and is halved after each stall.
 #[derive(Debug)]
 pub(super) struct FetchWindow {
     size: usize,

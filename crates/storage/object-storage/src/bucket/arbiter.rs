@@ -26,8 +26,8 @@ use crate::{Bucket, PutOutcome, StorageError};
 pub(crate) const FOLDER: &str = "arbiter/";
 /// The pauses between checks for an object that another writer has won the right to create.
 const POLL_PAUSES_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 640];
-/// Maximum number of times that one put-if-absent asks the arbiter for the right to create its key. The arbiter is the service that decides
-/// between concurrent writers. A further attempt is needed only if the object was deleted meanwhile.
+/// Maximum number of times that one put-if-absent asks the arbiter for the right to create its key. A further attempt is needed only if the
+/// object was deleted meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
 /// Decides which of several writers may create an object, for stores without conditional creates.

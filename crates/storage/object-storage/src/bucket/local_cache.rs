@@ -3,8 +3,9 @@
 //! The cache only saves requests. If it is full, slow, unwritable or modified by another program, reads fall back to the bucket. Callers
 //! must verify the bytes that they get, and call [`Bucket::evict_from_local_cache_if_enabled`] if they are wrong.
 //!
-//! Pages are evicted when space is needed, the least recently used first. They also expire [`ObjectDiskCacheConfig::age_max`] after they were
-//! fetched, which limits how long data that was deleted from the bucket stays here.
+//! Pages are evicted when space is needed, the least recently used first. A full cache may also refuse a page that is rarely read. Pages
+//! expire [`ObjectDiskCacheConfig::age_max`] after they were fetched, which limits how long data that was deleted from the bucket stays
+//! here.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};

@@ -58,7 +58,7 @@ impl Slice {
     }
 }
 
-/// The batches (slices) in which the samples of one partition are read, in order of time.
+/// The batches in which the samples of one partition are read, in order of time.
 pub(super) struct Slices {
     /// The number of samples in each time bucket of each group of series.
     cells: std::iter::Peekable<std::collections::btree_map::IntoIter<Cell, u64>>,
@@ -67,8 +67,8 @@ pub(super) struct Slices {
 }
 
 impl Slices {
-    /// Splits the reading of a partition into batches (slices). It counts the samples in each time bucket of each group from the profile
-    /// rows, without reading the samples.
+    /// Splits the reading of a partition into batches. It counts the samples in each time bucket of each group from the profile rows,
+    /// without reading the samples.
     pub(super) async fn plan(
         source: &dyn ProfileSource,
         partition: &SelectedPartition,

@@ -18,8 +18,8 @@ pub(super) struct GroupPoints {
     annotations: BTreeMap<u64, BTreeSet<Label>>,
 }
 
-/// A profile that may be returned as the example (the exemplar) of a time bucket. If the profile is split into several series, `value` is
-/// their total, and `labels` are the labels that they have in common.
+/// A profile that may be returned as the exemplar of a time bucket. If the profile is split into several series, `value` is their total,
+/// and `labels` are the labels that they have in common.
 struct Candidate {
     time_ns: i64,
     value: i64,
@@ -57,7 +57,7 @@ impl GroupPoints {
         self.sums.len()
     }
 
-    /// Returns the number of profiles that are tracked as possible exemplars (example profiles).
+    /// Returns the number of profiles that are tracked as possible exemplars.
     pub(super) fn candidate_count(&self) -> usize {
         self.candidates.len()
     }

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::UNKNOWN;
 
-/// A 128-bit hash. It is stored as bytes, because the alignment of a `u128` would make an entry of [`FingerprintIndex`] 50 % larger.
+/// A 128-bit hash. It is stored as bytes, because the alignment of a `u128` would make an entry of [`FingerprintIndex`] 60 % larger.
 pub(super) type Fingerprint = [u8; 16];
 
 /// Computes the fingerprint of some bytes.

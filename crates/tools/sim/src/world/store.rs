@@ -1,5 +1,5 @@
-//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current `StoreFaultRates`. A request that was sent can
-//! take effect even if its sender dies.
+//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current `StoreFaultRates`. A request that was sent
+//! can take effect even if its sender dies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -225,7 +225,7 @@ pub struct SuspectedRegression {
 pub struct Comparison {
     /// The result in a few sentences. It contains names from the profiles.
     pub summary: String,
-    /// Which cost of each function was compared: its self cost (`own`), or its cost including callees (`total`).
+    /// Which cost of each function was compared: its self cost (`self`), or its cost including callees (`total`).
     pub by: SelfOrTotalValue,
     /// The confidence level. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
