@@ -51,8 +51,8 @@ pub struct MemberIdentity {
     pub reads_format: Option<u32>,
 }
 
-/// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave), [`pause_for_restart`](Self::pause_for_restart) or
-/// drop. After a drop, the lease expires by itself.
+/// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave),
+/// [`pause_for_restart`](Self::pause_for_restart) or drop. After a drop, the lease expires by itself.
 #[derive(Debug)]
 pub struct Membership {
     registrar: Arc<Registrar>,
@@ -100,8 +100,8 @@ impl Membership {
         self.registrar.superseded.cancelled().await;
     }
 
-    /// Returns a token that is cancelled when another process has registered under this id. Unlike [`wait_until_id_is_taken_over`](Self::wait_until_id_is_taken_over), it can
-    /// be used by tasks that outlive this value.
+    /// Returns a token that is cancelled when another process has registered under this id. Unlike
+    /// [`wait_until_id_is_taken_over`](Self::wait_until_id_is_taken_over), it can be used by tasks that outlive this value.
     pub fn token_cancelled_when_superseded(&self) -> CancellationToken {
         self.registrar.superseded.clone()
     }
@@ -259,8 +259,8 @@ impl Registrar {
                 own.tokens.clone_from(&before.tokens);
                 own.read_only_since_ms = before.read_only_since_ms;
             }
-            // Choose this member's tokens, which are its positions on the hash ring. Save them only after the commit has succeeded. A
-            // failed commit means that the member list may have changed, and these tokens would then divide the ring unevenly.
+            // Save the chosen tokens only after the commit has succeeded. A failed commit means that the member list may have changed, and
+            // these tokens would then divide the ring unevenly.
             let tokens = self.tokens(own, &view);
             let renewed_at = self.shared.now();
             let lease = self.ensure_lease(own).await?;
@@ -308,8 +308,7 @@ impl Registrar {
         LivenessRecord { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
     }
 
-    /// Chooses this member's tokens (positions on the hash ring). It takes into account the tokens of all members that are on the ring of
-    /// one of its roles.
+    /// Chooses this member's tokens. It takes into account the tokens of all members that are on the ring of one of its roles.
     fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
         let owning = |role: &&ClusterRole| role.uses_hash_ring();
         let roles: Vec<ClusterRole> = own.instance.roles.iter().filter(owning).copied().collect();

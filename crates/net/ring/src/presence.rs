@@ -40,7 +40,7 @@ impl LivenessTracker {
     }
 
     /// Whether the member list with version number `epoch` is certain to contain every member of the cluster. That requires two things:
-    /// this process's lease is still valid, and the list is not older than that lease.
+    /// this process's lease is still valid, and the list is at least as new as when this process last became alive.
     pub(crate) fn guarantees_complete_snapshot(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {
         self.0.lock().is_some_and(|stay| epoch >= stay.first_epoch && stay.renewed_at.elapsed(clock) < lease_ttl)
     }

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 /// timestamps between `from_s` and `until_s`. A published rule is never changed or withdrawn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct IngesterCountRule {
-    /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring ([`HashRingPosition`](crate::HashRingPosition)).
+    /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring
+    /// ([`HashRingPosition`](crate::HashRingPosition)).
     pub key: u32,
     /// The number of ingesters, which is a power of two.
     pub shards: u32,

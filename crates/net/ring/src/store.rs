@@ -1,7 +1,7 @@
 //! The interface of the member store: revisions, leases and transactions, modelled on etcd.
 //!
-//! [`EtcdMemberStore`](crate::EtcdMemberStore) serves clusters. [`InMemoryMemberStore`](crate::InMemoryMemberStore) serves a single process, tests and simulations. A
-//! store only holds the keys; the modules `reader` and `membership` interpret them.
+//! [`EtcdMemberStore`](crate::EtcdMemberStore) serves clusters. [`InMemoryMemberStore`](crate::InMemoryMemberStore) serves a single
+//! process, tests and simulations. A store only holds the keys; the modules `reader` and `membership` interpret them.
 
 use std::fmt;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ pub enum RevisionPrecondition {
     Member(MemberId, MemberStoreRevision),
     /// The revision of a member's liveness record.
     Alive(MemberId, MemberStoreRevision),
-    /// The revision of the key that holds the epoch (the version number of the member list).
+    /// The revision of the key that holds the epoch.
     Epoch(MemberStoreRevision),
 }
 
@@ -91,7 +91,7 @@ pub enum MemberStoreWrite {
     Forget(MemberId),
     /// Deletes the request to recover this member's write-ahead log.
     DropForget(MemberId),
-    /// Sets the epoch (the version number of the member list).
+    /// Sets the epoch.
     Epoch(u64),
     /// Sets the random id of the store's contents, by which processes notice that the store has lost its data.
     Origin(Ulid),

@@ -39,7 +39,8 @@ impl TokenRing {
         self.clockwise(key).find(|member| is_usable(*member))
     }
 
-    /// Up to `count` distinct usable members: the one that [`first_usable_member`](Self::first_usable_member) returns, then its neighbours clockwise.
+    /// Up to `count` distinct usable members: the one that [`first_usable_member`](Self::first_usable_member) returns, then its neighbours
+    /// clockwise.
     ///
     /// If there are several zones, members are picked in rounds, and each round takes the next member of every zone. The result for a
     /// smaller `count` is a prefix of the result for a larger one.
@@ -86,8 +87,8 @@ impl TokenRing {
         picked
     }
 
-    /// Walks once around the hash ring from the position `key`, and yields the index of the member that owns each token. A token is a
-    /// position on the ring. A member has many tokens, so it appears many times.
+    /// Walks once around the hash ring from the position `key`, and yields the index of the member that owns each token. A member has many
+    /// tokens, so it appears many times.
     fn clockwise(&self, key: HashRingPosition) -> impl Iterator<Item = usize> {
         let start = self.tokens.partition_point(|(token, _)| *token < key.0);
         self.tokens[start..].iter().chain(&self.tokens[..start]).map(|(_, member)| *member as usize)

@@ -59,8 +59,7 @@ fn trim(kept: &[u32], count: usize) -> Vec<u32> {
     (0..count).map(|index| kept[index * kept.len() / count]).collect()
 }
 
-/// Returns the tokens (positions on the hash ring) of a cluster's first member. They are evenly spaced, from a start that depends on
-/// `seed`.
+/// Returns the tokens of a cluster's first member. They are evenly spaced, from a start that depends on `seed`.
 fn spread_evenly(count: usize, seed: u64) -> Vec<u32> {
     let start = (seed >> 32) as u32;
     let mut tokens: Vec<u32> =
@@ -89,8 +88,8 @@ struct Shares {
 }
 
 impl Shares {
-    /// Computes how much of the hash ring each member owns. `all` holds pairs of a token (a ring position) and its member. It must be
-    /// sorted and free of duplicate tokens.
+    /// Computes how much of the hash ring each member owns. `all` holds pairs of a token and its member. It must be sorted and free of
+    /// duplicate tokens.
     fn of(all: &[(u32, usize)], owners: usize, seed: u64) -> Self {
         let mut shares = Self {
             seed,

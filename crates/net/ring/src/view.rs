@@ -82,8 +82,8 @@ impl View {
     }
 }
 
-/// Returns the reason why `view` is implausible after `before`: most members vanished at once, or the epoch (the version number of the
-/// member list) decreased. Both are signs of a store that was wiped or restored.
+/// Returns the reason why `view` is implausible after `before`: most members vanished or lost their leases at once, or the version of the
+/// member list decreased. All are signs of a store that was wiped or restored.
 pub(crate) fn find_anomaly(before: &RingSnapshot, view: &View) -> Option<String> {
     let members = before.members();
     let there = members.iter().filter(|seen| view.members.contains_key(&seen.member.id)).count();

@@ -52,7 +52,7 @@ pub(crate) enum BodyFault {
 pub(crate) struct BodyShare {
     budget: Arc<BodyBudget>,
     memory: RequestMemoryAccount,
-    /// A body of 1 MiB or more must reserve memory for its whole length before it is read. This is that reservation.
+    /// A body with a declared length of 1 MiB or more must reserve memory for its whole length before it is read. This is that reservation.
     permit: OnceLock<LargeBodyPermit>,
     fault: OnceLock<BodyFault>,
 }

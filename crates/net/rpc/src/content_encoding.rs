@@ -118,7 +118,8 @@ impl ContentEncoding {
     /// Decompresses the whole input. A truncated stream is an error, never a shorter body.
     ///
     /// # Errors
-    /// Fails with [`BodyDecompressionError::TooLarge`] if the output exceeds `bytes_max`, and [`BodyDecompressionError::Damaged`] if the input is invalid.
+    /// Fails with [`BodyDecompressionError::TooLarge`] if the output exceeds `bytes_max`, and [`BodyDecompressionError::Damaged`] if the
+    /// input is invalid.
     pub fn decompress(self, compressed: &[u8], bytes_max: usize) -> Result<Bytes, BodyDecompressionError> {
         let damaged = BodyDecompressionError::Damaged(self.name());
         match self {

@@ -1,7 +1,7 @@
-//! The layer that applies a [`AccessGuard`] to every request of a port (`docs/security.md`).
+//! The layer that applies an [`AccessGuard`] to every request of a port (`docs/security.md`).
 //!
-//! It is in front of all routes, so that no protocol or handler can skip it. An admitted request carries a tenant header that its token allows.
-//! Its `Authorization` header and session cookie are removed, so that later code cannot log them.
+//! It is in front of all routes, so that no protocol or handler can skip it. An admitted request carries a tenant header that its token
+//! allows. Its `Authorization` header and session cookie are removed, so that later code cannot log them.
 
 mod audit;
 

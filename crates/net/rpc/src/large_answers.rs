@@ -1,6 +1,7 @@
 //! Keeps the encoding and compression of large answers off the async threads, which serve the connections of all tenants.
 //!
-//! Small responses are encoded on the async thread, because switching to another thread and back costs more than encoding them.
+//! Small responses are encoded on the async thread, because switching to another thread and back costs more than encoding them. The
+//! responses of RPC methods that query a tenant's data always use a blocking thread, whatever their size.
 
 use std::cell::Cell;
 use std::future::poll_fn;

@@ -85,7 +85,7 @@ async fn grpc(engine: Engine, otlp: bool, mut request: Request<Body>, canonical:
     response
 }
 
-/// Returns the code of an error that the engine (the `connectrpc` library) produced without calling a handler.
+/// Returns the code of an error that the engine produced without calling a handler.
 fn grpc_status(headers: &HeaderMap) -> Option<ErrorCode> {
     crate::code::error_code_from_grpc_number(headers.get("grpc-status")?.to_str().ok()?.parse().ok()?)
 }
@@ -127,7 +127,7 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
     }
 }
 
-/// Rewrites `Content-Encoding` to the name that the engine (the `connectrpc` library) knows. Returns whether it is gzip.
+/// Rewrites `Content-Encoding` to the name that the engine knows. Returns whether it is gzip.
 fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
     let encoding = ContentEncoding::from_headers(headers)?;
     headers.remove(header::CONTENT_ENCODING);

@@ -27,7 +27,7 @@ const EMPTY_POLL_PAUSE_MAX: u32 = 56;
 /// The longest pause between two cleanups of a tenant, as a multiple of the cleanup interval. With the default interval, it is a day.
 const CLEANUP_PAUSE_MAX: u32 = 96;
 const EMPTY_CLEANUP_PAUSE_MAX: u32 = 7 * CLEANUP_PAUSE_MAX;
-/// The pause between two checks that a catalog still exists, as a multiple of the interval between rounds.
+/// The pause between two checks that a catalog still exists, as a multiple of the cleanup interval.
 const EXISTENCE_PAUSE: u32 = 4;
 
 /// A summary of a tenant's catalog, with the values that decide when work is due. The full state stays in the catalog's bounded cache.
@@ -233,8 +233,7 @@ impl Agenda {
         self.change(tenant, |entry| entry.published = digest);
     }
 
-    /// Returns how many commits the catalog has had between this process's last checkpoint and `version`. A checkpoint is a full copy of
-    /// the catalog's state.
+    /// Returns how many commits the catalog has had between this process's last checkpoint and `version`.
     pub(crate) fn commits_since_checkpoint(&self, tenant: &TenantId, version: u64) -> u64 {
         version.saturating_sub(self.get(tenant).checkpointed)
     }

@@ -172,8 +172,8 @@ impl Compactor {
         [of_singles, to_sum, of_sums].concat()
     }
 
-    /// Records the tenant's catalog state in the compactor's schedule, if this process is responsible for the tenant. If there is nothing
-    /// to merge, also records when merging can next become due.
+    /// Records the tenant's catalog state in the compactor's schedule. Call it only for a tenant that this process is responsible for. If
+    /// there is nothing to merge, also records when merging can next become due.
     fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
         if is_empty {
             let until_ns = |is_hourly: bool| {
@@ -231,7 +231,7 @@ impl Compactor {
         let job = &task.job;
         let started = self.deps.clock.monotonic();
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
-        // The task writes one block for each combination of a time period and a shard (a subset of the tenant's services).
+        // The task writes one block for each combination of a time period and a shard.
         let result_count = (task.cuts.len() + 1) << task.split_bits;
         let ids = (0..result_count).map(|_| self.deps.catalog.next_block_id_after_replaced_blocks(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();

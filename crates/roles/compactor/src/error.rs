@@ -120,7 +120,7 @@ pub enum DeleteError {
     /// A block cannot be rewritten.
     #[error("cannot rewrite a block to remove the deleted profiles from it")]
     Rewrite(#[from] MergeError),
-    /// The catalog cannot be read.
+    /// The catalog cannot be read or updated.
     #[error("cannot read or update the catalog")]
     Catalog(#[from] CatalogError),
     /// The tenant has too many unfinished deletes.

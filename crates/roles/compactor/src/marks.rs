@@ -12,9 +12,8 @@ use tracing::{info, warn};
 use crate::Compactor;
 
 impl Compactor {
-    /// Closes the tenant's marks that no ingester will ever close. A mark is a catalog entry that directs queries to an ingester. A catalog
-    /// repair leaves a special mark that directs queries to all ingesters. Returns `true` if that mark had to stay open, so that the next
-    /// round must try again.
+    /// Closes the tenant's marks that no ingester will ever close. A catalog repair leaves a special mark that directs queries to all
+    /// ingesters. Returns `true` if that mark had to stay open, so that the next round must try again.
     pub(crate) async fn close_stray_marks(
         &self,
         tenant: &TenantId,
@@ -45,7 +44,7 @@ impl Compactor {
     }
 
     /// Makes every ingester flush the tenant, and returns whether all succeeded. In doing so, each ingester recreates its mark if the
-    /// catalog has lost it. A mark is the catalog entry that directs queries to an ingester.
+    /// catalog has lost it.
     async fn collect_marks(&self, tenant: &TenantId) -> bool {
         let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;

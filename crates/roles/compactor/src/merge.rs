@@ -186,7 +186,8 @@ pub(crate) struct MergeJob<'a> {
     pub(crate) kept: KeptRows<'a>,
 }
 
-/// Reads the source blocks and encodes the result blocks. A result block that gets no rows is still returned, without partitions.
+/// Reads the source blocks and encodes the result blocks. A shard that gets no rows still has a block, without partitions. A time period
+/// without rows is joined to a neighbouring block.
 pub(crate) fn merge<'a>(
     bucket: &'a Bucket,
     tenant: &'a TenantId,

@@ -86,7 +86,7 @@ pub struct MergePlanLimits {
 }
 
 impl MergePlanLimits {
-    /// Maximum total number of partitions (the data of one service in one block) in the source blocks of a merge.
+    /// Maximum total number of partitions in the source blocks of a merge.
     fn partitions_max(&self) -> usize {
         // A merge may read at most half as many partitions as one block can hold. The margin is needed because the result can have more
         // partitions than the sources. A service that does not fit into memory is written as several partitions.

@@ -1,4 +1,5 @@
-//! Keeps the data of all tenants below `compactor.retention-size`, by destroying the oldest blocks (docs/design/catalog.md#retention-by-size).
+//! Keeps the data of all tenants below `compactor.retention-size`, by destroying the oldest blocks
+//! (docs/design/catalog.md#retention-by-size).
 //!
 //! Only a single server can do this, because one process must own all tenants.
 
@@ -27,7 +28,7 @@ const TRIES_BEFORE_SKIPPING: u32 = 3;
 /// is measured again. One step is also kept free as a margin.
 const STEPS: u64 = 64;
 /// A merged block may hold at most a tenth of `compactor.retention-size`, because a block can only be destroyed as a whole. This constant
-/// is that divisor. The newest blocks, up to a tenth of the limit in total, are never destroyed.
+/// is that divisor. The newest blocks, up to a tenth of the limit in total, are not destroyed unless they have expired.
 const SLICES: u64 = 10;
 /// File systems allocate space in units of this size.
 const PAGE_BYTES: u64 = 4096;

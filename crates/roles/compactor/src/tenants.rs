@@ -24,7 +24,8 @@ impl Compactor {
         Ok(owned)
     }
 
-    /// Returns a summary of the newest known catalog state of a tenant. It sends requests to the bucket only if a poll is due.
+    /// Returns a summary of the newest known catalog state of a tenant. It sends requests to the bucket only if the tenant has no summary
+    /// yet, or a poll is due.
     pub(crate) async fn facts(&self, tenant: &TenantId) -> Result<CatalogSummary, CatalogError> {
         let catalog = &self.deps.catalog;
         let Some(known) = self.agenda.facts(tenant) else {

@@ -15,7 +15,8 @@ const OTHER: &str = "other";
 /// The costs of all services, by tenant.
 #[derive(Debug)]
 pub(crate) struct Costs {
-    /// The totals by service name. The field `ServiceIngestionTotals::service_name` stays empty here, and is filled in when the costs are listed.
+    /// The totals by service name. The field `ServiceIngestionTotals::service_name` stays empty here, and is filled in when the costs are
+    /// listed.
     tenants: PerTenant<HashMap<String, ServiceIngestionTotals>>,
 }
 

@@ -249,7 +249,8 @@ async fn discard(body: &mut Body) {
 }
 
 /// Whether the body is in a format that has only stacks and their counts, such as folded text. This is also assumed if no format is
-/// declared. Refused profiles get status 400 in these formats, and 422 in the others.
+/// declared and the body is not multipart. A profile that fails validation gets status 400 in these formats, and 422 in the others. A
+/// malformed body gets 422 in every format.
 fn is_stacks_only(format: Option<ProfileFileFormat>, content_type: &str) -> bool {
     match format {
         Some(format) => matches!(

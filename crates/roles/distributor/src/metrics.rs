@@ -18,8 +18,7 @@ use crate::refusals::{DiscardReport, Refusals};
 /// Maximum number of usage groups that get their own counters, over all tenants. A usage group is a named set of a tenant's profiles whose
 /// bytes are counted separately.
 const USAGE_GROUPS_MAX: usize = 1000;
-/// Each tenant gets counters for at least this many usage groups, even if other tenants have used up [`USAGE_GROUPS_MAX`]. A usage group is
-/// a named set of a tenant's profiles.
+/// Each tenant gets counters for at least this many usage groups, even if other tenants have used up [`USAGE_GROUPS_MAX`].
 const USAGE_GROUPS_RESERVED: usize = 20;
 
 flamelake_runtime::metrics! {
@@ -77,7 +76,7 @@ impl Counters {
     }
 }
 
-/// The usage groups (named sets of a tenant's profiles) that have their own counters.
+/// The usage groups that have their own counters.
 #[derive(Debug, Default)]
 struct CountedGroups {
     by_tenant: HashMap<String, HashSet<String>>,
@@ -85,8 +84,8 @@ struct CountedGroups {
 }
 
 impl CountedGroups {
-    /// Gives a usage group its own counters if the limits allow, and returns whether it has them. A usage group is a named set of a
-    /// tenant's profiles. `tenant` is the value of the metric label `tenant`.
+    /// Gives a usage group its own counters if the limits allow, and returns whether it has them. `tenant` is the value of the metric label
+    /// `tenant`.
     fn admit(&mut self, tenant: &str, group: &str) -> bool {
         if self.by_tenant.get(tenant).is_some_and(|groups| groups.contains(group)) {
             return true;
@@ -204,14 +203,14 @@ impl Metrics {
         self.counters.received_samples.with_label_values(&[self.label(tenant)]).inc_by(samples);
     }
 
-    /// Counts the bytes of a received profile for each of its usage groups (the named sets of profiles to which it belongs).
+    /// Counts the bytes of a received profile for each of its usage groups.
     pub(crate) fn record_usage_received(&self, tenant: &TenantId, groups: &[UsageGroup], bytes: u64) {
         self.each_group(tenant, groups, |group| {
             self.counters.usage_group_received_bytes.with_label_values(&[self.label(tenant), group]).inc_by(bytes);
         });
     }
 
-    /// Counts the bytes of a refused profile for each of its usage groups (the named sets of profiles to which it belongs).
+    /// Counts the bytes of a refused profile for each of its usage groups.
     pub(crate) fn record_usage_discarded(
         &self,
         tenant: &TenantId,
@@ -225,8 +224,8 @@ impl Metrics {
         });
     }
 
-    /// Calls `count` with the metric label value of each usage group (a named set of profiles). Group names can be built from clients'
-    /// label values, so their number is limited. Groups beyond the limit count as `other`.
+    /// Calls `count` with the metric label value of each usage group. Group names can be built from clients' label values, so their number
+    /// is limited. Groups beyond the limit count as `other`.
     fn each_group(&self, tenant: &TenantId, groups: &[UsageGroup], mut count: impl FnMut(&str)) {
         if groups.is_empty() {
             return count(FALLBACK_USAGE_GROUP_NAME);

@@ -1,4 +1,5 @@
-//! The outcome of processing a profile. This is the only module that records it: in metrics, `/api/v1/discarded`, costs and usage groups.
+//! The outcome of processing a profile. This module records it in metrics, `/api/v1/discarded`, costs and usage groups. Most refusals of a
+//! whole request are recorded where they occur instead.
 
 use std::borrow::Cow;
 use std::time::Duration;

@@ -49,7 +49,8 @@ pub(crate) struct PreparedProfile {
 /// Runs the processing steps on profiles. It holds the state that the steps need, and is shared by all threads.
 #[derive(Debug)]
 pub(crate) struct Preparer {
-    /// A pool of decoders, so that their buffers are reused. It never has more entries than there are threads.
+    /// A pool of decoders, so that their buffers are reused. It grows to the largest number of profiles that were in progress at once,
+    /// including those that waited for source maps.
     decoders: Mutex<Vec<ProfileDecoder>>,
     limiter: RateLimiter,
     series: Arc<ActiveSeries>,

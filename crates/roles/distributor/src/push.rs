@@ -1,7 +1,8 @@
 //! Handles a push: prepares every profile, sends the valid ones to the ingester, and reports the failures.
 //!
 //! A push can succeed in part (docs/compatibility/ingest.md#order-of-the-steps). Every profile is tried, and valid ones are stored even if
-//! the call fails. Only the limits on the rate, the size and the bytes in flight refuse a request as a whole.
+//! the call fails. Only the limits on the rate, the request size, the bytes in flight and the tenant's stored bytes refuse a request as a
+//! whole.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -31,7 +32,8 @@ use crate::{Distributor, PushBatch, PushSeries, UnvalidatedProfile};
 /// times the timeout.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
-/// The service of the request's first profile. If the whole request is refused, `/api/v1/discarded` lists it under this service.
+/// The service of the request's first profile. If the limit on stored bytes or on bytes in flight refuses the request, `/api/v1/discarded`
+/// lists it under this service.
 fn service_of(jobs: &[ProfileJob]) -> &str {
     jobs.first().map_or("", |job| refusals::service_name(&job.labels))
 }

@@ -83,7 +83,7 @@ impl RateLimiter {
     }
 
     /// Takes `bytes` even if the bucket has too few tokens, for a request that turned out larger than its estimate. All requests of the
-    /// tenant are refused until the bucket has refilled.
+    /// tenant are refused until new tokens have made up the deficit.
     pub(crate) fn overdraw(&self, tenant: &TenantId, rate: Rate, bytes: u64) {
         self.with_bucket(tenant, rate, |bucket, _| bucket.tokens -= bytes as f64);
     }

@@ -46,8 +46,8 @@ impl PushRules {
     }
 }
 
-/// The rules that every tenant has by default. `godeltaprof_X` is renamed to `X` and marked as already being a delta. The sample type `cpu`
-/// of a `wall` profile is renamed to `process_cpu`.
+/// The rules that every tenant has by default. `godeltaprof_X` is renamed to `X` and marked as already being a delta. A series with
+/// `__name__="wall"` and `__type__="cpu"` gets the name `process_cpu`.
 pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
     let replace = |sources: &[&str], regex: &str, target: &str, replacement: &str| RelabelConfig {
         source_labels: sources.iter().map(|name| (*name).to_owned()).collect(),

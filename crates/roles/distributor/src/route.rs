@@ -121,8 +121,8 @@ impl IngesterRouter {
         Self { members, tenant_rates, service_rates, passed_on }
     }
 
-    /// Chooses the candidate ingesters for each frame (an encoded profile). Also returns one slot per frame for its outcome, which is
-    /// already filled if the frame's header is invalid.
+    /// Chooses the candidate ingesters for each frame. Also returns one slot per frame for its outcome, which is already filled if the
+    /// frame's header is invalid.
     fn pending(&self, request: AppendRequest) -> (Vec<PendingFrame>, Vec<Option<Outcome>>) {
         let AppendRequest { tenant, frames } = request;
         let mut outcomes = vec![None; frames.len()];
@@ -189,8 +189,7 @@ impl IngesterRouter {
     }
 }
 
-/// Sends the frames (encoded profiles) to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per
-/// frame.
+/// Sends the frames to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per frame.
 async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
     let first = append(api, tenant, frames.clone()).await;
     if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_definite)) {

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::labels;
 
-/// The usage groups (named sets of profiles, selected by labels) and the sampling rules of a tenant. Cheap to clone.
+/// The usage groups and the sampling rules of a tenant. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UsageRules {
     groups: UsageGroups,
@@ -19,7 +19,7 @@ pub(crate) struct UsageRules {
 /// What sampling does with a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SamplingDecision {
-    /// The profile is stored, because no sampling rule applies to it.
+    /// The profile is stored, because no sampling rule with a probability below 1 applies to it.
     Kept,
     /// A sampling rule applies and keeps the profile. The value is its annotation `pyroscope.ingest.sampled`.
     Sampled(String),
@@ -34,7 +34,7 @@ impl UsageRules {
         Self { groups: limits.distributor_usage_groups.clone(), sampling: limits.distributor_sampling.clone() }
     }
 
-    /// The usage groups (named sets of profiles) that match the labels, or `None` if the tenant has no groups.
+    /// The usage groups that match the labels, or `None` if the tenant has no groups.
     pub(crate) fn groups(&self, labels: &[(String, String)]) -> Option<Vec<UsageGroup>> {
         (!self.groups.is_empty()).then(|| self.groups.groups_of_series(labels))
     }

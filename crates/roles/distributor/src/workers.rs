@@ -35,7 +35,8 @@ impl Workers {
         Self { threads, preparer: Arc::new(preparer), source_maps }
     }
 
-    /// Prepares one profile when a thread is free. Returns `None` if the profile is empty or dropped, which is not an error.
+    /// Prepares one profile when a thread is free. Returns `None` if the profile is dropped, or has no samples and was refused. Neither is
+    /// an error.
     pub(crate) async fn prepare(
         &self,
         request: Arc<Request>,

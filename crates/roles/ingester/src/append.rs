@@ -46,8 +46,7 @@ struct Batch {
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
-    /// The write-ahead log to write to. It is chosen first, because `mark` must name this log. A mark is the catalog entry that directs the
-    /// tenant's queries to this ingester.
+    /// The write-ahead log to write to. It is chosen first, because `mark` must name this log.
     journal: Result<Arc<Journal>, IngesterError>,
     mark: Option<MarkGuard>,
     _reservation: Reservation,
@@ -198,8 +197,7 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
                 .map_err(IngesterError::from),
             Err(error) => Err(error),
         };
-        // The rows are now in memory, or the write has failed. So release the guard that kept the tenant's mark open during the write. A
-        // mark is the catalog entry that directs queries to this ingester.
+        // The rows are now in memory, or the write has failed. So release the guard that kept the tenant's mark open during the write.
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

@@ -18,8 +18,7 @@ use crate::head::Head;
 use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
 
-/// Adds durable log segments to the head (the recent rows in memory). The write-ahead log calls it in the order of the segments' sequence
-/// numbers.
+/// Adds durable log segments to the head. The write-ahead log calls it in the order of the segments' sequence numbers.
 #[derive(Debug)]
 pub(crate) struct HeadApplier {
     head: Arc<Head>,
@@ -32,7 +31,7 @@ pub(crate) struct HeadApplier {
     epochs: Mutex<Vec<AppliedEpoch>>,
 }
 
-/// Tracks how much of one of this process's own logs has been applied to the head (the recent rows in memory).
+/// Tracks how much of one of this process's own logs has been applied to the head.
 #[derive(Clone, Debug)]
 pub(crate) struct AppliedEpoch {
     pub(crate) log: String,

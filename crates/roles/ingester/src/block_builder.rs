@@ -54,7 +54,8 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// Returns the memory used by the rows that were added since the last call of [`encode_and_drain_blocks`](Self::encode_and_drain_blocks).
+    /// Returns the memory used by the rows that were added since the last call of
+    /// [`encode_and_drain_blocks`](Self::encode_and_drain_blocks).
     pub fn buffered_bytes(&self) -> u64 {
         self.head.memory.used_bytes()
     }

@@ -82,8 +82,8 @@ async fn commit_blocks(
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair_after_lost_commits(tenant, evidence).await.map_err(catalog_error)?;
         }
-        // Some generations (batches of in-memory rows) may be in blocks already. The cause can be an earlier commit whose response was
-        // lost, a recovery by another ingester, or a catalog repair.
+        // Some generations may be in blocks already. The cause can be an earlier commit whose response was lost, a recovery by another
+        // ingester, or a catalog repair.
         generations.retain(|generation| generation.to > state.last_flushed_segment(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);

@@ -68,7 +68,7 @@ impl Head {
         !tenants.contains_key(tenant)
     }
 
-    /// All tenants seen since the start, sorted by id.
+    /// All tenants that have state in memory, sorted by id.
     pub(crate) fn tenants(&self) -> Vec<Arc<TenantHead>> {
         let mut tenants: Vec<_> = self.tenants.read().values().cloned().collect();
         tenants.sort_by(|a, b| a.tenant.cmp(&b.tenant));
@@ -249,8 +249,7 @@ impl TenantHead {
         state.flushing.clone()
     }
 
-    /// Records that the generations (batches of in-memory rows) are now in committed blocks. They stay in memory for a short time and are
-    /// then dropped.
+    /// Records that the generations are now in committed blocks. They stay in memory for a short time and are then dropped.
     pub(crate) fn mark_committed(&self, generations: &[Arc<Generation>], version: u64, now: Duration) {
         let mut state = self.state.lock();
         state.flushed_version = version;

@@ -13,15 +13,14 @@ use crate::head::TenantHead;
 use crate::marks::{open_for_replayed, review};
 use crate::shared::IngesterState;
 
-/// Maximum number of tenants whose marks are read or written concurrently. A mark is a catalog entry that directs queries to an ingester.
+/// Maximum number of tenants whose marks are read or written concurrently.
 const CONCURRENT_TENANTS: usize = 64;
-/// How many times per `ingester.flush-interval` the ingester looks for tenants whose marks are due to be updated. A mark is a catalog entry
-/// that directs queries to an ingester.
+/// How many times per `ingester.flush-interval` the ingester looks for tenants whose marks are due to be updated.
 const TICKS_PER_INTERVAL: u32 = 15;
 const TICK_MIN: Duration = Duration::from_secs(1);
 
-/// Opens marks for all rows that were replayed from write-ahead logs. A mark is a catalog entry that directs a tenant's queries to this
-/// ingester. This must succeed before the ingester tells the cluster that queries can rely on its marks.
+/// Opens marks for all rows that were replayed from write-ahead logs. This must succeed before the ingester tells the cluster that queries
+/// can rely on its marks.
 pub(crate) async fn open_marks_for_replayed_rows(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let open = |head: Arc<TenantHead>| async move { open_for_replayed(shared, &head).await };
     let outcomes: Vec<_> =
@@ -29,8 +28,7 @@ pub(crate) async fn open_marks_for_replayed_rows(shared: &Arc<IngesterState>) ->
     outcomes.into_iter().collect()
 }
 
-/// Periodically adds missing marks and closes unneeded ones, until the ingester stops. A mark is a catalog entry that directs a tenant's
-/// queries to this ingester.
+/// Periodically adds missing marks and closes unneeded ones, until the ingester stops.
 pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
     let tick = (shared.config.flush_interval / TICKS_PER_INTERVAL).max(TICK_MIN);
     let rounds = async {
@@ -40,9 +38,8 @@ pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
             let mut heads = shared.head.tenants();
             heads.retain(|head| {
                 let review_at = head.mark.state.lock().review_at;
-                // Keep the tenants whose check of catalog entries is due. Also keep a tenant that has unflushed rows but no scheduled
-                // check. Normally a push schedules the check, but rows that are replayed from a closed write-ahead log arrive without a
-                // push.
+                // Keep the tenants whose review is due. Also keep a tenant that has unflushed rows but no scheduled review. Normally a push
+                // schedules the review, but rows that are replayed from a closed write-ahead log arrive without a push.
                 review_at.map_or_else(|| !head.uncovered_logs().is_empty(), |at| at <= now)
             });
             let shared = &shared;
@@ -53,14 +50,14 @@ pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
     shared.stopping.run_until_cancelled(rounds).await;
 }
 
-/// Updates one tenant's marks while the ingester runs. A mark is a catalog entry that directs queries to this ingester. Fails if no
-/// write-ahead log is open, because rows of the previous log may then still be loaded into memory.
+/// Updates one tenant's marks while the ingester runs. Fails if no write-ahead log is open, because the replay of the previous log may then
+/// be unfinished.
 pub(crate) async fn review_now(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     review(shared, head, || Ok(Some(shared.journal()?.log_name()))).await
 }
 
-/// Closes the marks of write-ahead logs that get no more rows. A mark is a catalog entry that directs queries to this ingester. Call it
-/// after all rows have been committed. A failure is harmless, because the compactor closes leftover marks later.
+/// Closes the marks of write-ahead logs that get no more rows. Call it after all rows have been committed. A failure is harmless, because
+/// the compactor closes leftover marks later.
 pub(crate) async fn close_all(shared: &Arc<IngesterState>) {
     let mut heads = shared.head.tenants();
     heads.retain(|head| head.mark.state.lock().review_at.is_some());

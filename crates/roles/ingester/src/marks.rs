@@ -1,7 +1,7 @@
 //! Opens and closes this ingester's marks in a tenant's catalog (docs/design/tenants.md#open-marks).
 //!
-//! A *mark* is an entry in the catalog that names a write-ahead log. A log's *watermark* is its last segment that the tenant's blocks
-//! cover.
+//! A *mark* is an entry in the catalog that names a write-ahead log, and so directs the tenant's queries to that log's ingester. A log's
+//! *watermark* is its last segment that the tenant's blocks cover.
 //!
 //! The invariant is that a log with acknowledged rows above its watermark has an open mark. Queries rely on it, because they are sent only
 //! to the ingesters whose logs have a mark. A mark without rows only costs an unnecessary call.
@@ -17,8 +17,7 @@ use crate::error::IngesterError;
 use crate::head::TenantHead;
 use crate::shared::IngesterState;
 
-/// Keeps a tenant's mark open while a push is in progress. The mark is the catalog entry that directs queries to this ingester. Drop this
-/// guard only when the rows are in memory, or the write has failed.
+/// Keeps a tenant's mark open while a push is in progress. Drop this guard only when the rows are in memory, or the write has failed.
 #[derive(Debug)]
 pub(crate) struct MarkGuard(Arc<TenantHead>);
 
@@ -28,16 +27,15 @@ impl Drop for MarkGuard {
     }
 }
 
-/// Makes sure that the tenant's catalog has a mark for `log`. A mark is an entry that directs queries to this ingester. Returns a guard
-/// that keeps the mark open. Only the first push after an idle period needs a catalog commit.
+/// Makes sure that the tenant's catalog has a mark for `log`. Returns a guard that keeps the mark open. Only the first push after an idle
+/// period needs a catalog commit.
 pub(crate) async fn acquire(
     shared: &IngesterState,
     head: &Arc<TenantHead>,
     log: &str,
 ) -> Result<MarkGuard, IngesterError> {
     let now = shared.clock.monotonic();
-    // Register this push before checking whether the catalog directs queries to this ingester. A concurrent `review` then does not remove
-    // that catalog entry during the push.
+    // Register this push before checking whether the mark is open. A concurrent `review` then does not close the mark during the push.
     let hold = {
         let mut state = head.mark.state.lock();
         state.pushes += 1;
@@ -47,14 +45,12 @@ pub(crate) async fn acquire(
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log_name() == Some(log));
     if !is_open() {
         let _turn = head.mark.turn.lock().await;
-        // Check again. While this push waited for the lock, another push may have added the catalog entry that directs queries to this
-        // ingester.
+        // Check again. While this push waited for the lock, another push may have opened the mark.
         if !is_open() {
-            // The commit below adds the catalog entry that directs queries to this ingester. It may take effect even if it reports a
-            // failure. So schedule the next `review` first, which removes the entry when it is no longer needed.
+            // The commit below opens the mark. It may take effect even if it reports a failure. So schedule the next `review` first, which
+            // closes the mark when it is no longer needed.
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
-            // Always create a new catalog entry to direct queries to this ingester. An existing entry must not be reused, because a commit
-            // that removes it may still be in flight.
+            // Always create a new mark. An existing one must not be reused, because a commit that closes it may still be in flight.
             let mark = shared.catalog.new_unflushed_log_marker(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
@@ -66,8 +62,8 @@ pub(crate) async fn acquire(
     Ok(hold)
 }
 
-/// Opens the tenant's missing marks, and closes those that are no longer needed. A mark is a catalog entry that directs queries to this
-/// ingester. `open_log` returns the write-ahead log to which pushes are written, or `None` if the ingester accepts no more pushes.
+/// Opens the tenant's missing marks, and closes those that are no longer needed. `open_log` returns the write-ahead log to which pushes are
+/// written, or `None` if the ingester accepts no more pushes.
 pub(crate) async fn review(
     shared: &IngesterState,
     head: &TenantHead,
@@ -76,8 +72,8 @@ pub(crate) async fn review(
     let _turn = head.mark.turn.lock().await;
     let state = shared.catalog.load_and_check_version_is_stored(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Read the name of the open write-ahead log only now that the lock `turn` is held. No push can then add a catalog entry for a newer
-    // log, which the code below would mistake for an obsolete entry.
+    // Read the name of the open write-ahead log only now that the lock `turn` is held. No push can then open a mark for a newer log, which
+    // the code below would mistake for an obsolete one.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
@@ -90,8 +86,8 @@ pub(crate) async fn review(
     Ok(())
 }
 
-/// Opens a mark for each replayed write-ahead log that has unflushed rows but no mark. A mark is a catalog entry that directs queries to
-/// this ingester. It is missing if an earlier release wrote the rows, or if the catalog was lost.
+/// Opens a mark for each replayed write-ahead log that has unflushed rows but no mark. The mark is missing if an earlier release wrote the
+/// rows, or if the catalog was lost.
 pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     let logs = head.uncovered_logs();
     if logs.is_empty() {
@@ -105,7 +101,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
 }
 
 /// Sets `moved_at` to the current time if the tenant's pushes may have moved between ingesters. Both ingesters may then hold a copy of a
-/// retried push. A move is assumed if `has_moved` is true, or if the catalog has a new entry that directs queries to another ingester.
+/// retried push. A move is assumed if `has_moved` is true, or if the catalog has a new mark of another ingester.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
     let other_marks: BTreeSet<UnflushedLogMarker> = other_marks.cloned().collect();
@@ -132,8 +128,7 @@ fn is_of_another(log: &str, own_log: &str) -> bool {
     log.split('/').next() != own_log.split('/').next()
 }
 
-/// Returns the write-ahead logs that have unflushed rows of the tenant, or may soon get some. Each of them needs a mark, which is a catalog
-/// entry that directs queries to this ingester.
+/// Returns the write-ahead logs that have unflushed rows of the tenant, or may soon get some. Each of them needs a mark.
 ///
 /// Also forgets the current mark if the catalog has lost it, or if it is about to be closed. The next push then opens a new one.
 fn needed_logs(
@@ -144,7 +139,7 @@ fn needed_logs(
 ) -> BTreeSet<String> {
     let now = shared.clock.monotonic();
     // Holding this lock ensures that no concurrent push is overlooked. A finished push has its rows in memory, and a running push is
-    // counted in `pushes`. A later push will see the result of this check, and adds its own catalog entry if necessary.
+    // counted in `pushes`. A later push will see the result of this check, and opens its own mark if necessary.
     let mut own = head.mark.state.lock();
     let mut needed = head.uncovered_logs();
     let is_in_use = own.pushes > 0 || own.pushed_at.is_some_and(|at| now < at + shared.config.flush_interval);
@@ -153,7 +148,7 @@ fn needed_logs(
     needed
 }
 
-/// Creates a mark for each of the `logs` that has none in the catalog. A mark is a catalog entry that directs queries to an ingester.
+/// Creates a mark for each of the `logs` that has none in the catalog.
 fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedLogMarker> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_unflushed_log_marker(log)).collect()
@@ -169,8 +164,7 @@ async fn commit(
         return Ok(());
     }
     let tenant = &head.tenant;
-    // This commit changes only the catalog entries that direct queries to ingesters. Such a commit cannot conflict with other commits, so
-    // every `CatalogCommitOutcome` means success.
+    // This commit changes only marks. Such a commit cannot conflict with other commits, so every `CatalogCommitOutcome` means success.
     let outcome = shared.catalog.commit(tenant, Commit::for_unflushed_log_markers(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");

@@ -85,8 +85,8 @@ impl Ingester {
         Ok(())
     }
 
-    /// Calls [`stop_pushes_and_flush`](Self::stop_pushes_and_flush), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
-    /// blocks.
+    /// Calls [`stop_pushes_and_flush`](Self::stop_pushes_and_flush), and then deletes the logs that this process has written or replayed.
+    /// Afterwards, all data is in blocks.
     #[boxed]
     pub async fn flush_and_delete_write_ahead_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());

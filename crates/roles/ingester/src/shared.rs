@@ -180,8 +180,7 @@ impl IngesterState {
         self.claimed_logs.lock().insert(log.to_owned());
     }
 
-    /// Whether this process may close the marks of a write-ahead log. A mark is a catalog entry that tells queriers that the log may hold
-    /// rows of a tenant.
+    /// Whether this process may close the marks of a write-ahead log.
     ///
     /// This process must be responsible for the log, so that it knows which rows are not yet in blocks. The log must also be undamaged. The
     /// marks of a damaged log stay open, so that queries keep getting the warning about the damage.

@@ -1,5 +1,5 @@
-//! The audit log: one log message for each request that deletes data, writes settings or operates the server, also if it is refused. Pushes are
-//! left out, because there are too many and metrics count them.
+//! The audit log: one log message for each request that deletes data, writes settings or operates the server, also if it is refused. Pushes
+//! are left out, because there are too many and metrics count them.
 
 use std::net::SocketAddr;
 

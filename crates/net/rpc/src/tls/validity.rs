@@ -11,7 +11,7 @@ use super::files::{Pem, TlsError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CertificateKind {
     /// The certificate chain that this process presents when it accepts or opens a connection. The validity period of the file is that of
-    /// the first certificate in the chain.
+    /// the certificate in the chain that expires first.
     Own,
     /// The trusted CA certificates. The file counts as valid until all certificates in it have expired.
     Authorities,

@@ -82,8 +82,8 @@ impl<'a> RowsMerger<'a> {
         Ok(builders.into_iter().map(|one| one.rows).collect())
     }
 
-    /// Finds the stacks that [`rows`](Self::rows) will return for these slices. A slice is a part of a service's rows that fits into
-    /// memory. The block writer needs the stacks in advance, because it writes the symbols before the rows, and omits unused symbols.
+    /// Finds the stacks that [`rows`](Self::rows) will return for these slices. The block writer needs the stacks in advance, because it
+    /// writes the symbols before the rows, and omits unused symbols.
     pub(super) async fn find_used_stacks(
         &self,
         slices: &[Slice],

@@ -59,8 +59,8 @@ pub(super) async fn slices(
     Ok(out)
 }
 
-/// Groups slices, so that each group can be written as one partition of the block. A slice is a part of a service's rows that fits into
-/// memory. Fewer partitions are better, because each one repeats the symbol table and has its own precomputed sums.
+/// Groups slices, so that each group can be written as one partition of the block. Fewer partitions are better, because each one repeats
+/// the symbol table and has its own precomputed sums.
 pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Slice>> {
     let mut partitions = Vec::<Vec<Slice>>::new();
     let mut room = None::<u64>;

@@ -132,17 +132,15 @@ impl Window<'_> {
         let bits = self.bits(limits);
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
-            // Spread the tasks: consecutive time windows, and consecutive shards (subsets of the tenant's services), go to different
-            // compactors.
+            // Spread the tasks: consecutive time windows, and consecutive shards, go to different compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.prefix_value() as usize);
             let task = |blocks, split_bits, lane| MergeTask {
                 split_bits,
                 lane,
                 ..BlocksToMerge { level: self.level, blocks }.into()
             };
-            // A shard is a subset of the tenant's services. If this shard is too large, divide its blocks into smaller shards. Otherwise
-            // merge its blocks. The merge waits while a larger shard that contains this one is still to be divided, because that will add
-            // blocks here.
+            // If this shard is too large, divide its blocks into smaller shards. Otherwise merge its blocks. The merge waits while a larger
+            // shard that contains this one is still to be divided, because that will add blocks here.
             if shard.prefix_bits() < bits {
                 let split_bits = (bits - shard.prefix_bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -165,8 +163,8 @@ impl Window<'_> {
         tasks
     }
 
-    /// Groups blocks into the jobs that divide them by service. The blocks belong to one shard, a subset of the tenant's services that has
-    /// grown too large. Until the time window has ended, a last group with fewer than `blocks_max` blocks waits for more.
+    /// Groups blocks into the jobs that divide them by service. The blocks belong to one shard that has grown too large. Until the time
+    /// window has ended, a last group with fewer than `blocks_max` blocks waits for more.
     fn splits(&self, blocks: &[&BlockMeta], limits: &MergePlanLimits) -> Vec<Vec<Ulid>> {
         let mut groups = groups(blocks, limits);
         groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
@@ -176,8 +174,8 @@ impl Window<'_> {
         groups
     }
 
-    /// Groups blocks into merge jobs. The blocks belong to one shard, a subset of the tenant's services that is small enough already. Until
-    /// the time window has ended, only newly flushed blocks are merged, and only in full groups of `blocks_max`.
+    /// Groups blocks into merge jobs. The blocks belong to one shard that is small enough already. Until the time window has ended, only
+    /// newly flushed blocks are merged, and only in full groups of `blocks_max`.
     fn merges(&self, blocks: &[&BlockMeta], limits: &MergePlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
         let is_ready = |block: &&BlockMeta| match self.is_complete {
             true => rest_ends_ns(block, limits).is_none_or(|end_ns| end_ns <= now_ns),
@@ -201,8 +199,7 @@ impl Window<'_> {
         let services = self.services() as u64;
         let services_max = limits.services_max.min(limits.partitions_max() / 2) as u64;
         let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
-        // Each service belongs to exactly one subset (shard), so too many shards would leave some empty. Allow at most one shard per two
-        // services.
+        // Each service belongs to exactly one shard, so too many shards would leave some empty. Allow at most one shard per two services.
         let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::BITS_MAX.into());
         self.shards.keys().map(|shard| shard.prefix_bits()).fold(wanted.min(useful) as u8, u8::max)
     }

@@ -9,8 +9,8 @@ use flamelake_model::rows::ProfileRow;
 
 use super::packed::{pack, unpack};
 
-/// Maximum number of samples per chunk. A full chunk is never modified, so the first write after a snapshot copies at most this many
-/// samples.
+/// Maximum number of samples per chunk, unless a single profile has more. A full chunk is never modified, so the first write after a
+/// snapshot copies at most this many samples.
 const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
 /// The bytes to reserve per sample before packing. Few samples need more.
