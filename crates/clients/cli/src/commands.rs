@@ -1,4 +1,4 @@
-//! The list of CLI commands. Each command is implemented in the module of the same name.
+//! The list of CLI commands. Each command is implemented in the module of the same name, except that `trace` is in `overview`.
 
 mod admin;
 mod callers;

@@ -1,6 +1,6 @@
 //! Turns results into text: tables and charts for people, and JSON and CSV for programs.
 //!
-//! Only [`terminal`] does I/O. The other modules take values and return text.
+//! All output goes through [`terminal`]. The other modules take values and return text, except that [`comparison::show_notes`] prints.
 
 pub mod terminal;
 pub(crate) mod rows;

@@ -49,8 +49,8 @@ pub fn format_stack_filter_for_comparison(filter: &StackFilter) -> String {
 }
 
 impl Client {
-    /// Sends one request to `/api/v1/compare`. `selectors_and_ranges_ms` holds the baseline and then the candidate. Each has a label selector and a list of
-    /// time ranges in ascending order.
+    /// Sends one request to `/api/v1/compare`. `selectors_and_ranges_ms` holds the baseline and then the candidate. Each has a label
+    /// selector and a list of time ranges in ascending order.
     #[boxed]
     pub async fn fetch_profile_comparison(
         &self,

@@ -46,8 +46,8 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// The time range in Unix milliseconds, both ends included. If the range is so long that it needs several requests, its start has been
-    /// moved to the oldest time that the server allows.
+    /// The time range in Unix milliseconds, both ends included. If the range is so long that it needs several requests, any part that is
+    /// older than the server allows has been cut off.
     pub range: [i64; 2],
     /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,
@@ -86,8 +86,8 @@ impl QueryClient {
         Self { stacks, ..self }
     }
 
-    /// Returns a client that selects all series and profile types in the time range `range_ms`. It reuses the server limits that this client
-    /// has fetched, but does not shorten `range_ms` to fit them.
+    /// Returns a client that selects all series and profile types in the time range `range_ms`. It reuses the server limits that this
+    /// client has fetched, but does not shorten `range_ms` to fit them.
     pub fn for_all_series(&self, range_ms: [i64; 2]) -> Self {
         Self { selector: "{}".to_owned(), wanted_type: None, range: range_ms, ..self.clone() }
     }

@@ -11,7 +11,7 @@ use crate::error::CallError;
 const ATTEMPTS_MAX: u32 = 6;
 const FIRST_WAIT: Duration = Duration::from_millis(250);
 
-/// Repeats a call with exponential backoff for as long as its error [is transient](CallError::is_transient).
+/// Repeats a call with exponential backoff while its error [is transient](CallError::is_transient), for at most six attempts.
 pub async fn retry_transient<T>(call: impl AsyncFn() -> Result<T, CallError>) -> Result<T, CallError> {
     let clock = SystemClock::shared();
     let mut backoff = Backoff::new(FIRST_WAIT, Duration::MAX);

@@ -99,7 +99,8 @@ fn end_of_value(text: &str) -> usize {
     text.match_indices([',', ' ']).map(|(at, _)| at).find(ends).unwrap_or(text.len())
 }
 
-/// Adds the matchers of `overriding_selector` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
+/// Adds the matchers of `overriding_selector` to `selector`, replacing those for the same label. For example, `version=1` replaces
+/// `version="2"`.
 pub fn override_label_matchers(selector: &str, overriding_selector: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let own = parse(selector)?;

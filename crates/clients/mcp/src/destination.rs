@@ -1,5 +1,5 @@
-//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `ProfileQueryLink`, which
-//! selects a set of profiles.
+//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `ProfileQueryLink`,
+//! which selects a set of profiles.
 
 use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink};
 use serde_json::{Map, Value, json};

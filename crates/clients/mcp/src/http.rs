@@ -19,8 +19,8 @@ use crate::local::LocalRoutes;
 /// Maximum size of a message from an assistant.
 const BODY_BYTES_MAX: usize = 256 * 1024;
 
-/// Builds the route `POST /mcp`. `query_routes` holds the routes of the query API without authentication. `has_tls` and `path_prefix` are needed
-/// for links to the web UI.
+/// Builds the route `POST /mcp`. `query_routes` holds the routes of the query API without authentication. `has_tls` and `path_prefix` are
+/// needed for links to the web UI.
 pub fn build_mcp_routes(query_routes: Router, has_tls: bool, path_prefix: &str, clock: SharedClock) -> Router {
     let backend = Backend::Local(Arc::new(LocalRoutes::new(query_routes, has_tls, path_prefix)));
     let handler = Handler::new(backend, clock);

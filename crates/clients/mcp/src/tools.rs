@@ -1,4 +1,4 @@
-//! The MCP tools. Each tool has a file with its arguments, its description for the model, and its implementation.
+//! The MCP tools. A tool's arguments, its description for the model and its implementation are together in one file.
 
 mod function_name;
 mod list_findings;

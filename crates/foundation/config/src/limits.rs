@@ -202,8 +202,7 @@ pub trait LimitsSource: Debug + Send + Sync {
     fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
-    /// Returns the current generation of each tenant name, called its life. When a tenant is removed and created again under the same name,
-    /// a new generation begins.
+    /// Returns the current life of each tenant name. When a tenant is removed and created again under the same name, a new life begins.
     fn lives(&self) -> flamelake_model::TenantLives {
         flamelake_model::TenantLives::default()
     }

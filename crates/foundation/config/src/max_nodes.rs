@@ -1,4 +1,5 @@
-//! The maximum number of nodes in a flame graph, from the request and the limits of its tenants (docs/compatibility/query.md#limit-on-nodes).
+//! The maximum number of nodes in a flame graph, from the request and the limits of its tenants
+//! (docs/compatibility/query.md#limit-on-nodes).
 
 use flamelake_model::StatusError;
 
@@ -7,8 +8,8 @@ use flamelake_model::StatusError;
 pub struct FlameGraphNodeLimit(pub Option<usize>);
 
 impl FlameGraphNodeLimit {
-    /// Validates the node limit of a request. A `requested_nodes` value of 0 selects `default_nodes`. If `max_nodes` is not 0, values above it and negative
-    /// values are refused.
+    /// Validates the node limit of a request. If `requested_nodes` is 0, `default_nodes` applies. If `max_nodes` is not 0, values above it
+    /// and negative values are refused.
     pub fn from_requested_limit(requested_nodes: i64, default_nodes: i64, max_nodes: i64) -> Result<Self, StatusError> {
         let requested_nodes = if requested_nodes == 0 { default_nodes } else { requested_nodes };
         if max_nodes > 0 && requested_nodes > max_nodes {

@@ -27,8 +27,8 @@ pub fn join_doc_comment_lines(lines: &[&str]) -> String {
     lines.iter().map(|line| line.trim()).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the alternative names of a configuration key. These are the declared aliases in `declared_aliases`. If the key's section has a YAML
-/// block, `<block>.<field>` is added, such as `limits.retention-period`.
+/// Returns the alternative names of a configuration key. These are `declared_aliases` and, if the key's section has a YAML block,
+/// `<block>.<field>`, such as `limits.retention-period`.
 #[doc(hidden)]
 pub fn list_config_key_aliases(yaml_block: Option<&str>, field_name: &str, declared_aliases: &[&str]) -> Vec<String> {
     let in_block = yaml_block.map(|yaml_block| crate::normalise_key(&format!("{yaml_block}.{field_name}")));
@@ -45,7 +45,7 @@ pub fn list_config_key_aliases(yaml_block: Option<&str>, field_name: &str, decla
 ///         "oven.bake-time" => pub bake_time: std::time::Duration = std::time::Duration::from_secs(90),
 ///     }
 /// }
-/// assert_eq!(<OvenConfig as flamelake_config::Section>::keys()[0].default, "1m30s");
+/// assert_eq!(<OvenConfig as flamelake_config::ConfigSection>::keys()[0].default, "1m30s");
 /// ```
 ///
 /// - Every key ends with a comma.

@@ -73,8 +73,8 @@ impl TenantLimits {
     /// The names of the limits that decide how long profiles are kept.
     pub const RETENTION_LIMIT_NAMES: [&str; 2] = ["retention_period", "hourly_retention_period"];
 
-    /// Loads the overrides from `overrides_file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server does not
-    /// start with it.
+    /// Loads the overrides from `overrides_file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server
+    /// does not start with it.
     pub fn open(defaults: Limits, overrides_file: Option<PathBuf>) -> Result<Self, ConfigError> {
         defaults.check_hourly_retention_is_not_shorter("the configuration")?;
         let limits = Self {
@@ -154,7 +154,8 @@ impl TenantLimits {
             .map_err(|error| error.to_string())
     }
 
-    /// Replaces the limits that were set for a tenant through the admin API. `values_by_limit_name` maps the names of limits to their values.
+    /// Replaces the limits that were set for a tenant through the admin API. `values_by_limit_name` maps the names of limits to their
+    /// values.
     pub fn set_limits_from_admin_api(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
         let Ok(tenant) = TenantId::parse(tenant) else { return };
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);

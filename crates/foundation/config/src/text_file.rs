@@ -3,7 +3,8 @@
 use std::io::{Error, ErrorKind, Result};
 use std::path::Path;
 
-/// Reads a file as UTF-8, or as UTF-16 with a byte-order mark, which is what PowerShell writes. A line that ends in CR alone gets LF instead.
+/// Reads a file as UTF-8, or as UTF-16 with a byte-order mark, which is what PowerShell writes. A line that ends in CR alone gets LF
+/// instead.
 pub fn read_text(path: &Path) -> Result<String> {
     let text = decode(&std::fs::read(path)?)?;
     Ok(Vec::from_iter(text.split("\r\n").map(|part| part.replace('\r', "\n"))).join("\r\n"))

@@ -16,7 +16,7 @@ pub(crate) struct Entry {
     /// The value as written, if it has variables.
     pub(crate) template: Option<String>,
     /// The value's spelling after YAML has parsed it as a number, such as `1.1` for `1.10`. Set only if that differs from the written text,
-    /// and only for keys of type text.
+    /// and only for keys that take text.
     pub(crate) as_number: Option<String>,
 }
 

@@ -23,8 +23,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// How often the usage counts of all keys (tenants) are halved: once per this many permits granted in total. Only about the last second of
-/// usage then matters. A new key starts at 0, but cannot monopolise the permits for longer than that.
+/// How often the usage counts of all keys are halved: once per this many permits granted in total. Only about the last second of usage then
+/// matters. A new key starts at 0, but cannot monopolise the permits for longer than that.
 const DECAY_EVERY: u64 = 256;
 
 /// Identifies one of the parties, such as tenants, between which the semaphore's permits are shared fairly.
@@ -32,7 +32,7 @@ pub trait FairnessKey: Hash + Eq + Clone + Send + Sync + Unpin + 'static {}
 
 impl<K: Hash + Eq + Clone + Send + Sync + Unpin + 'static> FairnessKey for K {}
 
-/// A semaphore whose permits, called turns, are shared fairly between keys such as tenants. Clones share the same permits.
+/// A semaphore whose permits are shared fairly between keys. Clones share the same permits.
 pub struct FairSemaphore<K: FairnessKey> {
     inner: Arc<Mutex<Inner<K>>>,
 }
@@ -56,7 +56,7 @@ struct Inner<K: FairnessKey> {
     waiting: HashMap<K, VecDeque<oneshot::Sender<FairPermit<K>>>>,
     /// The keys of `waiting`, in the order in which ties are broken.
     rotation: VecDeque<K>,
-    /// How many permits each key (tenant) has taken recently. A missing entry means zero.
+    /// How many permits each key has taken recently. A missing entry means zero.
     taken: HashMap<K, u64>,
     /// The number of permits that all keys together have taken.
     all_taken: u64,
@@ -103,7 +103,7 @@ impl<K: FairnessKey> FairSemaphore<K> {
         Some(FairPermit { owner: Some(self.clone()) })
     }
 
-    /// Waits for a permit, and counts it as used by `key`, such as a tenant. Dropping the returned future leaves the queue.
+    /// Waits for a permit, and counts it as used by `key`. Dropping the returned future leaves the queue.
     pub async fn acquire(&self, key: &K) -> FairPermit<K> {
         loop {
             let turn = {
@@ -253,8 +253,8 @@ impl<K: FairnessKey, F> std::fmt::Debug for FairFuture<K, F> {
 
 impl<K: FairnessKey, F> FairFuture<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
-        // Give up the permit if a waiting key (tenant) has recently used no more permits than this one. This task then queues behind the
-        // other tasks of its own key.
+        // Give up the permit if a waiting key has recently used no more permits than this one. This task then queues behind the other tasks
+        // of its own key.
         if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
         }

@@ -1,8 +1,8 @@
 //! A single memory budget for all queries of a process, in all its components (docs/operations/memory.md#queries).
 //!
-//! Code that builds something large first reserves its size with a [`MemoryReservation`]. If a reservation does not fit, the largest query is
-//! cancelled. That query restarts later, without other large queries, and then saves memory at the cost of time. A query never waits while
-//! it holds memory that another is waiting for, so there is no deadlock.
+//! Code that builds something large first reserves its size with a [`MemoryReservation`]. If a reservation does not fit, the largest query
+//! is cancelled. That query restarts later, without other large queries, and then saves memory at the cost of time. A query never waits
+//! while it holds memory that another is waiting for, so there is no deadlock.
 //!
 //! Cancelling drops the query's future instead of returning an error through it. The query's code therefore cannot mistake a lack of memory
 //! for a damaged block or a failed server process.
@@ -18,10 +18,10 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::SharedClock;
 use crate::memory::MemoryPressure;
 
-/// Memory reservations are rounded down to a multiple of this size. Small queries therefore reserve nothing and take no lock.
+/// Memory reservations are rounded down to a multiple of this size. Anything smaller therefore reserves nothing and takes no lock.
 const STEP_BYTES: u64 = 1 << 20;
-/// The memory budget divided by this number is the most that a "small" query uses. Small queries always get their memory, even if the rest
-/// of the process has used up the memory limit.
+/// A query counts as small while it holds no more than the memory budget divided by this number. Small queries always get their memory,
+/// even if the rest of the process has used up the memory limit.
 const SMALL_SHARE: u64 = 64;
 /// A query that was cancelled for lack of memory waits before it restarts. It waits until the other queries hold no more than the memory
 /// budget divided by this number.
@@ -94,7 +94,8 @@ pub struct MemoryReservation {
     bytes: u64,
 }
 
-/// Runs a query within the budget of the process, if one is installed. `start_query` is called again if the query was cancelled to free memory.
+/// Runs a query within the budget of the process, if one is installed. `start_query` is called again if the query was cancelled to free
+/// memory.
 pub async fn run_within_memory_budget<F: Future>(start_query: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
     match PROCESS_BUDGET.get() {
         Some(budget) => budget.run_query(start_query).await,
@@ -267,8 +268,8 @@ impl MemoryReservation {
         Self { memory: QueryMemoryAccount::current(), bytes: 0 }
     }
 
-    /// Reserves `bytes` of memory for the current query. Like [`resize_to_bytes`](Self::resize_to_bytes), it waits or cancels the query if they do not fit into the
-    /// budget.
+    /// Reserves `bytes` of memory for the current query. Like [`resize_to_bytes`](Self::resize_to_bytes), it waits or cancels the query if
+    /// they do not fit into the budget.
     pub async fn reserve(bytes: usize) -> Self {
         let mut charge = Self::empty();
         charge.resize_to_bytes(bytes).await;

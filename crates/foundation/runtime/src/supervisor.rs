@@ -94,8 +94,7 @@ impl Supervisor {
         self.push(name, stop_timeout, Work::Task { stop, done, abort });
     }
 
-    /// Registers the future `stop` to run at shutdown, to stop something that is already running. It must finish within the timeout
-    /// `stop_timeout`.
+    /// Registers the future `stop` to run at shutdown, to stop something that is already running. It must finish within `stop_timeout`.
     pub fn add_shutdown_hook(
         &mut self,
         name: &'static str,
@@ -110,7 +109,8 @@ impl Supervisor {
         self.parts.push(Part { stage, name, within, work });
     }
 
-    /// Waits until `stop` completes or a task ends. Then shuts down all tasks and runs all stop hooks, in the reverse order of their start.
+    /// Waits until `stop` completes or a task ends. Then shuts down all tasks and runs all stop hooks, from the highest stage to the
+    /// lowest. Without explicit stages, that is the reverse order of their start.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), SupervisorError> {
         let outcome = tokio::select! {
             biased;

@@ -28,7 +28,8 @@ struct Exemplar {
 }
 
 impl Exemplars {
-    /// Records an observation of the histogram `histogram_name`. `labels` must be sorted by name, and `bucket_bounds` are the upper bounds of its buckets.
+    /// Records an observation of the histogram `histogram_name`. `labels` must be sorted by name, and `bucket_bounds` are the upper bounds
+    /// of its buckets.
     pub fn record_exemplar(
         &self,
         histogram_name: &str,

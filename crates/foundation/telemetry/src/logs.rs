@@ -72,8 +72,8 @@ impl Drop for TelemetryGuard {
     }
 }
 
-/// Sets up logs and traces for the whole process. Call it once. `resource_attributes` holds the OpenTelemetry resource attributes for all traces.
-/// Requires a tokio runtime if tracing is enabled.
+/// Sets up logs and traces for the whole process. Call it once. `resource_attributes` are added to all traces. Requires a tokio runtime if
+/// tracing is enabled.
 pub fn init_logs_and_traces(
     config: &TelemetryConfig,
     resource_attributes: &[(&'static str, &str)],

@@ -22,8 +22,8 @@ pub fn encode_metrics_as_text(registry: &Registry) -> Result<String, prometheus:
     encode_metrics_hiding_tenants(registry, &|_| true)
 }
 
-/// Like [`encode_metrics_as_text`], for a caller that may see only the tenants for which `is_tenant_shown` is true. The counters of all other tenants are summed
-/// under one label value.
+/// Like [`encode_metrics_as_text`], for a caller that may see only the tenants for which `is_tenant_shown` is true. The counters of all
+/// other tenants are summed under one label value.
 pub fn encode_metrics_hiding_tenants(
     registry: &Registry,
     is_tenant_shown: &dyn Fn(&str) -> bool,

@@ -1,6 +1,6 @@
 //! Metrics for the memory, CPU time, files and threads of this process, under the standard names of Prometheus clients.
 //!
-//! They are measured at each scrape. Values that the system does not report are skipped.
+//! They are measured at each scrape. If the system does not report a value, its metric keeps the previous value, which is 0 at first.
 
 use flamelake_runtime::metrics::Metric as _;
 use flamelake_runtime::system;

@@ -1,7 +1,7 @@
 //! Propagates the server's own traces between processes in W3C trace context headers, and gets a span's ids for exemplars.
 //!
-//! Exported spans are `tracing` spans with the target [`EXPORTED_SPAN_TARGET`] and the level TRACE. If `tracing.otlp-endpoint` is empty, that target is
-//! disabled. Creating such a span then costs one comparison and produces no output.
+//! Exported spans are `tracing` spans with the target [`EXPORTED_SPAN_TARGET`] and the level TRACE. If `tracing.otlp-endpoint` is empty,
+//! that target is disabled. Creating such a span then costs one comparison and produces no output.
 
 use opentelemetry::propagation::{Extractor, Injector, TextMapPropagator as _};
 use opentelemetry::trace::TraceContextExt as _;

@@ -24,7 +24,8 @@ impl CookieCipher {
     /// The minimum length of a configured secret, so that it cannot be guessed. Callers check it, because they know the configuration key.
     pub const SECRET_CHARS_MIN: usize = 32;
 
-    /// Derives a key from `secret`. Each pair of `salt` and `info` gives an independent key. Returns `None` if the cryptography library fails.
+    /// Derives a key from `secret`. Each pair of `salt` and `info` gives an independent key. Returns `None` if the cryptography library
+    /// fails.
     pub fn derive_from_secret(secret: &Secret, salt: &[u8], info: &[u8]) -> Option<Self> {
         let mut key = [0; 32];
         let pseudorandom = Salt::new(HKDF_SHA256, salt).extract(secret.expose().as_bytes());

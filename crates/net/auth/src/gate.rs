@@ -1,4 +1,4 @@
-//! Lets the access check of a request look up tenants and tokens. It covers those that operators manage through the admin API.
+//! Lets the access check of a request look up the tenants and tokens that are managed through the admin API.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -62,15 +62,15 @@ pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
     fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
-    /// Returns the generation number of a tenant, called its life. The number changes when a tenant is removed and created again under the
-    /// same name. Returns `None` if the erasure of a removed tenant has started and the tenant has not been created again.
+    /// Returns the number of a tenant's current life. The number changes when a tenant is removed and created again under the same name.
+    /// Returns `None` if the erasure of a removed tenant has started and the tenant has not been created again.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.
     fn record_request(&self, record: TokenUseOrRefusalRecord<'_>);
 }
 
 /// Detects that a tenant was removed while a request was running. A new tenant may be created under the same name, and a slow request must
-/// not reach that tenant's data. So this records the generation number that each tenant name had when the request was admitted.
+/// not reach that tenant's data. So this records which life each tenant name had when the request was admitted.
 #[derive(Debug, Default)]
 pub struct TenantRemovalDetector {
     gate: Option<Arc<dyn TenantAndTokenDirectory>>,

@@ -111,8 +111,8 @@ struct CallerIdentity {
 }
 
 impl AccessGuard {
-    /// Creates a guard that requires tokens. `access_for_path` returns what a path requires. For unknown paths it should return the strictest
-    /// access.
+    /// Creates a guard that requires tokens. `access_for_path` returns what a path requires. For unknown paths it should return the
+    /// strictest access.
     pub fn new(tokens: Arc<TokensFile>, access_for_path: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
         Self::build(Some(tokens), access_for_path, OperatorAccessPolicy::Local, registry)
     }
@@ -146,8 +146,8 @@ impl AccessGuard {
         Self { sign_on: session_cipher, ..self }
     }
 
-    /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there. `directory`
-    /// provides that data.
+    /// Also accepts the tokens that were created through the admin API, and refuses tenants that were suspended or removed there.
+    /// `directory` provides that data.
     pub fn with_tenant_and_token_directory(self, directory: Arc<dyn TenantAndTokenDirectory>) -> Self {
         Self { gate: Some(directory), ..self }
     }
@@ -492,7 +492,7 @@ fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<
     let about_data = match required {
         RequiredAccess::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
         // Check the token's tenants only if `delete` was granted explicitly. A line in the older format of the tokens file gets `delete`
-        // through `admin`. That implied right applies to all tenants, whichever tenants the line names.
+        // through `admin`. Without multi-tenancy, that implied right applies whichever tenants the line names.
         RequiredAccess::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
         RequiredAccess::Needs(Right::Admin)
         | RequiredAccess::AnyToken

@@ -1,7 +1,7 @@
 //! Authentication and authorisation: tenants, tokens, rights, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
 //!
-//! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`AccessGuard`] to every
-//! request, and the server binds the steps of [`SignOn`] to paths.
+//! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`AccessGuard`] to
+//! every request, and the server binds the steps of [`SignOn`] to paths.
 
 mod tenant;
 mod rights;

@@ -11,7 +11,7 @@ pub enum VisibleTenants {
     /// The metrics show no tenant by name.
     #[default]
     None,
-    /// The tenants that the token may query.
+    /// The tenants that the token may query or administer.
     Scope(TenantScope),
     /// Every tenant.
     All,

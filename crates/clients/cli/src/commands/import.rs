@@ -127,8 +127,8 @@ impl Import {
 }
 
 impl Import {
-    /// Opens the file that records the progress of the import. By default, an interrupted import can then be continued from any working
-    /// folder. `what` holds the arguments that identify the import.
+    /// Opens the file that records the progress of the import. By default, the file is in the user's state folder, so an interrupted import
+    /// can be continued from any working folder. `what` holds the arguments that identify the import.
     fn progress(&self, mut what: Value) -> anyhow::Result<ProgressFile> {
         if let Some(file) = &self.state {
             return ProgressFile::open(file, &what);

@@ -1,5 +1,5 @@
-//! `flamelake query …`: types, labels, series, functions, flame graphs and pprof files. It also runs `top`, `flamegraph` and `callers`,
-//! which exist both as subcommands and as commands of their own.
+//! `flamelake query …`: types, labels, series, functions, flame graphs and pprof files. It also runs `top`, `flamegraph`, `callers` and
+//! `list`, which exist both as subcommands and as commands of their own.
 
 mod diff;
 mod files;

@@ -1,5 +1,5 @@
-//! `flamelake ui FILE…`: opens the web UI on files, or on programs that it scrapes. It starts a local server on a free port, with its data in
-//! a temporary folder, and removes both when it ends.
+//! `flamelake ui FILE…`: opens the web UI on files, or on programs that it scrapes. It starts a local server on a free port, with its data
+//! in a temporary folder, and removes both when it ends.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

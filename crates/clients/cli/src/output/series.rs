@@ -35,7 +35,8 @@ fn lines(report: &AggregatedProfileReport) -> Vec<Line<'_>> {
         .collect()
 }
 
-/// Draws one line per series, with a sparkline of at most `columns` bars, its value in the whole range, and its labels. `head` is the heading.
+/// Draws one line per series, with a sparkline of at most `columns` bars, its value in the whole range, and its labels. `head` is the
+/// heading.
 pub(crate) fn series(report: &AggregatedProfileReport, columns: usize, head: &str, screen: &Screen) -> String {
     let lines = lines(report);
     if lines.is_empty() {

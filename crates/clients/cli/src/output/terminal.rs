@@ -1,7 +1,7 @@
 //! Writes text to standard output and standard error.
 //!
 //! Names and labels come from profiles and are untrusted. Their control characters are escaped for a terminal, so that it shows them
-//! instead of interpreting them. Files and pipes get the bytes unchanged.
+//! instead of interpreting them. Files and pipes get the bytes unchanged, except that tables escape the line breaks in names.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

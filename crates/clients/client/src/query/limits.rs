@@ -25,8 +25,8 @@ fn ms(text: &str) -> Option<i64> {
 }
 
 impl TimeRangeLimits {
-    /// Returns how far back queries can reach: the look-back limit or the retention period, whichever is shorter, as
-    /// the server formats it.
+    /// Returns how far back queries can reach: the look-back limit or the retention period, whichever is shorter, as the server formats it.
+    /// If the tenant keeps hourly sums for longer, their retention period counts.
     pub fn formatted_max_query_lookback(&self) -> Option<&str> {
         let has_sums = ms(&self.retention_period).is_some_and(|first| Some(first) < ms(&self.hourly_retention_period));
         let texts: [&str; 2] =

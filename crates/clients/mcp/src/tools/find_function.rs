@@ -90,7 +90,7 @@ impl ToolCall for FindFunction {
             costs.extend(report.functions.iter().map(|row| (*service, report, row)));
         }
         costs.sort_by(|(.., one), (.., other)| other.total.value.total_cmp(&one.total.value));
-        // Put services last whose profiles have no duration. Their costs are plain sums, which cannot be ranked against rates per second.
+        // If a service's profiles have no duration, put it last. Its costs are plain sums, which cannot be ranked against rates per second.
         costs.sort_by_key(|(_, report, _)| report.total.measure == AggregationMethod::Sum);
         let mut rows: Vec<Row> = Vec::new();
         for (service, report, row) in costs.iter().take(limit) {

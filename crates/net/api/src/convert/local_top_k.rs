@@ -1,5 +1,5 @@
-//! Converts `HeaviestNodesOfOneServer` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. `HeaviestNodesOfOneServer` holds the costliest call
-//! tree nodes that one ingester or store-gateway has found. `HeaviestNodesRequest` is the querier's request for such nodes.
+//! Converts `HeaviestNodesOfOneServer` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. The first
+//! holds the costliest call tree nodes that one ingester or store-gateway has found. The second is the querier's request for such nodes.
 
 use std::sync::Arc;
 

@@ -82,13 +82,13 @@ pub trait IngesterAppendApi: Send + Sync {
 /// Reads the rows that are not in blocks yet.
 #[async_trait]
 pub trait IngesterQueryApi: Send + Sync {
-    /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request is based on an outdated catalog, the
-    /// tenant's list of blocks. For example, needed rows may have moved from memory into newer blocks that it lacks. The caller then retries with a
+    /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request is based on an outdated catalog. For
+    /// example, needed rows may have moved from memory into blocks that this catalog does not list yet. The caller then retries with a
     /// newer catalog.
     async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
     /// Answers in place of the unresponsive ingester `missing`, by reading that ingester's write-ahead log from the bucket. Like `query`,
-    /// it fails with `failed_precondition` if the request's list of blocks is outdated. It also fails that way if more of the log has been
-    /// stored in blocks than the request states.
+    /// it fails with `failed_precondition` if the request's catalog is outdated. It also fails that way if more of the log has been stored
+    /// in blocks than the request states.
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
 }
 
@@ -174,8 +174,8 @@ pub trait IngestersForQueries: Send + Sync {
     }
 }
 
-/// Finds the ingesters that take part in deleting profiles. Each must write its in-memory rows into blocks and then delete its write-ahead
-/// log.
+/// Finds the ingesters that take part in deleting profiles. Each must write its in-memory rows into blocks and then delete the parts of its
+/// write-ahead log that those blocks cover.
 #[async_trait]
 pub trait IngestersForDeletes: Send + Sync {
     /// Refreshes the list of ingesters, so that it includes every ingester that has acknowledged a push so far. This works even while etcd,

@@ -23,7 +23,7 @@ const ENTRIES_MAX: usize = 50_000;
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
-/// The usage counters of one day, by tenant and service. A tenant's key is its [`TenantLife`]: its name and its generation, such as
+/// The usage counters of one day, by tenant and service. A tenant's key is its [`TenantLife`]: its name and the number of its life, such as
 /// `acme@1`. A tenant that was removed and created again is therefore counted separately.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, ServiceUsageCounters>>);
@@ -52,8 +52,8 @@ pub struct UsageMeter {
 }
 
 impl UsageMeter {
-    /// Creates empty usage counters. `tenant_generations` gives the current generation of each tenant name. A tenant that was removed and created again
-    /// has a new generation, and is counted separately.
+    /// Creates empty usage counters. `tenant_generations` gives the current life of each tenant name. A tenant that was removed and created
+    /// again has a new life, and is counted separately.
     pub fn new(tenant_generations: TenantLives) -> Self {
         Self { lives: tenant_generations, days: Mutex::default(), stored_bytes: Mutex::default() }
     }

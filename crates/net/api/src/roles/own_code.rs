@@ -8,8 +8,7 @@ use async_trait::async_trait;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{StatusError, TenantId};
 
-/// The store of the user-defined rules that say which stack frames are a service's own code, as opposed to libraries. They override the
-/// automatic classification.
+/// The store of the user-defined rules that say which stack frames are a service's own code.
 #[async_trait]
 pub trait OwnCodeRuleStore: Send + Sync {
     /// Returns a tenant's rules about own code and libraries, by service name. A change that was made through another process can take some

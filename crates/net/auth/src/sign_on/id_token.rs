@@ -1,8 +1,8 @@
 //! Verifies ID tokens: claims about a user, signed with one of the provider's published keys (OpenID Connect Core, section 3.1.3.7).
 //!
 //! The server fetches each token directly from the provider, not through the browser, so the signature is a second proof of its origin.
-//! `jsonwebtoken` parses the token, checks its `crit` header and verifies the signature. The claims are checked here, because that crate reads
-//! the system clock, does not know `azp` or `nonce`, and accepts a list of issuers.
+//! `jsonwebtoken` parses the token, checks its `crit` header and verifies the signature. The claims are checked here, because that crate
+//! reads the system clock, does not know `azp` or `nonce`, and accepts a list of issuers.
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use jsonwebtoken::errors::ErrorKind;

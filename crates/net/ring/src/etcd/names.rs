@@ -1,6 +1,6 @@
 //! Lets processes claim unique names in etcd, so that exactly one of several competing processes wins. A caller claims a name with a string
-//! that identifies its claim, called the *holder*. The first holder is stored, and later callers get that holder back. To release a name,
-//! the caller must know its holder.
+//! that identifies its claim, called the *claimant*. The first claimant is stored as the holder of the name, and later callers get it back.
+//! To release a name, the caller must know its holder.
 //!
 //! This module does not interpret the names. The stored keys and values are described in `docs/design/ring.md#format-version-1`.
 
@@ -30,7 +30,7 @@ impl EtcdNameClaimRegistry {
         Ok(Self { store: EtcdMemberStore::new(config, clock)?, root: format!("{prefix}{slash}names/v1/") })
     }
 
-    /// Claims `name` for `claimant`, unless the name is already claimed. Returns the holder whose claim won. After an error, the claim may or
+    /// Claims `name` for `claimant`, unless the name is already claimed. Returns the claimant that won. After an error, the claim may or
     /// may not have been stored.
     #[boxed]
     pub async fn claim_name_and_return_winner(&self, name: &str, claimant: &str) -> Result<String, MemberStoreError> {
@@ -71,7 +71,7 @@ impl EtcdNameClaimRegistry {
         self.store.call("free a name", release).await.map(drop)
     }
 
-    /// Returns up to 10,000 claimed names, each with the holder that claimed it.
+    /// Returns up to 10,000 claimed names, each with its claimant.
     #[boxed]
     pub async fn list_names_and_claimants(&self) -> Result<Vec<(String, String)>, MemberStoreError> {
         let answer = self.store.call("list names", |client| {

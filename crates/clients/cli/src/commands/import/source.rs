@@ -19,7 +19,7 @@ use tokio::sync::Semaphore;
 use super::plan::Unit;
 use super::rhythm::{Arrival, StepPushes};
 
-/// Maximum range of one request, which matches the default limit of servers.
+/// Maximum range of one request, which keeps it within a `max_query_length` of one day on the source server.
 pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
 /// Maximum time range of a request that lists individual pushes. This limits the size of the response.
 const ARRIVALS_RANGE_MS: i64 = 6 * 3600 * 1000;

@@ -37,12 +37,13 @@ impl Counters {
         counters
     }
 
-    /// The sum of all cumulative values. It never falls while the profiled process runs.
+    /// The sum of all cumulative values. It grows while the profiled process runs, apart from small errors in Go's estimates.
     pub(crate) fn total(&self) -> i64 {
         self.sums.values().flatten().fold(0, |total, value| total.saturating_add(*value))
     }
 
-    /// Whether these counters can come from the same process as `earlier`, because no value has fallen.
+    /// Whether these counters can come from the same process as `earlier`, because no value has fallen and nearly all stacks are still
+    /// there.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
         self.keeps_stacks_of(earlier) && self.pair_with(earlier).all(|(_, before, now)| now >= before)
     }

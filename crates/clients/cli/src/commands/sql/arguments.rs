@@ -30,7 +30,8 @@ pub struct SqlCommandArguments {
 }
 
 impl SqlCommandArguments {
-    /// Parses the arguments, using `server_key_specs` to recognise which server flags take a value. Returns `None` if the user asked for help.
+    /// Parses the arguments, using `server_key_specs` to recognise which server flags take a value. Returns `None` if the user asked for
+    /// help.
     pub fn parse(arguments: &[String], server_key_specs: &[ConfigKeySpec]) -> anyhow::Result<Option<Self>> {
         let mut all = Self {
             statement: None,
