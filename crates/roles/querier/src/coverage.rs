@@ -77,8 +77,8 @@ impl Querier {
 
     /// Queries when profiles of each selected type were pushed, and their totals.
     ///
-    /// An answer can reveal a new sample label, which is a label that varies within one pushed profile. Series that differ only in such a
-    /// label come from the same process. So the label is added to `sample_labels`, and all queries are repeated.
+    /// An answer can reveal a new sample label. Series that differ only in such a label come from the same process. So the label is added
+    /// to `sample_labels`, and all queries are repeated.
     pub(crate) async fn fetch_coverage(
         &self,
         caller: &Caller,
@@ -93,8 +93,8 @@ impl Querier {
                 let query = PushTimesAndSumsQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored. `AggregatedProfileValues::new`
-                    // expects it to be the last label.
+                    // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored.
+                    // `AggregatedProfileValues::new` expects it to be the last label.
                     group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),

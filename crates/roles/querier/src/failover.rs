@@ -1,8 +1,8 @@
 //! Failover for an ingester that does not answer a query.
 //!
-//! The ingester's rows are not in blocks yet, but its write-ahead log is in the bucket. Another ingester, called a *stand-in*, can
-//! therefore answer from that log. It is queried at once if the connection fails, or after a short delay if the first ingester does not
-//! respond. Only one of the two answers is used.
+//! The ingester's rows are not in blocks yet, but they are in its write-ahead log. If that log is in the bucket, another ingester, called a
+//! *stand-in*, can answer from it. The stand-in is queried at once if the connection fails, or after a short delay if the first ingester
+//! does not respond. Only one of the two answers is used.
 //!
 //! If no stand-in can answer, the query waits for the ingester to come back. Meanwhile, another ingester may write the log into blocks and
 //! remove the failed ingester from the cluster. The query is then planned again.
@@ -52,8 +52,8 @@ pub(crate) fn failover_timeout(timeout: Duration) -> Duration {
 }
 
 impl FailoverDeadline {
-    /// Returns the answer of the ingester, or of another ingester that has read its log. Fails with `unavailable` at the deadline, or as
-    /// soon as the ingester leaves the cluster.
+    /// Returns the answer of the ingester, or of another ingester that has read its log. Fails at the deadline, or as soon as the ingester
+    /// leaves the cluster. An ingester whose log others cannot read is retried only once.
     pub(crate) async fn query(
         &self,
         member: &ClusterMemberHandle<dyn IngesterQueryApi>,

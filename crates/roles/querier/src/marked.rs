@@ -44,8 +44,7 @@ impl MarkedIngesters {
     }
 }
 
-/// Returns a copy of the request that has only the watermarks of the named ingester's write-ahead logs. A watermark is the last log segment
-/// that is stored in blocks.
+/// Returns a copy of the request that has only the watermarks of the named ingester's write-ahead logs.
 pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
     let IngesterQuery { tenant, catalog_version, watermarks, query } = request;
     let own = watermarks.iter().filter(|mark| mark.log.split_once('/').is_none_or(|(name, _)| name == ingester));

@@ -258,8 +258,7 @@ impl<'a> BlockFilter<'a> {
         }
     }
 
-    /// Whether a partition (one service's data in a block) with this service, these profile types and this time range can have matching
-    /// rows.
+    /// Whether a partition with this service, these profile types and this time range can have matching rows.
     fn selects(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64) -> bool {
         self.overlaps(min_ns, max_ns)
             && self.has_type(types)

@@ -52,7 +52,7 @@ pub(crate) enum Detail {
 pub(crate) enum SelfValueOwner {
     /// The innermost function, whichever it is.
     Innermost,
-    /// The innermost function of the stack. In goroutine profiles, it is the innermost function outside Go's runtime. Reports use this
+    /// In goroutine profiles, the innermost function outside Go's runtime. In other profiles, the innermost function. Reports use this
     /// rule.
     OutsideRuntime,
 }

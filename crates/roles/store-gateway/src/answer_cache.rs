@@ -85,8 +85,8 @@ struct CachedAnswer(PartialResultWithStats);
 
 impl CachedAnswer {
     fn new(mut answer: PartialResultWithStats) -> Self {
-        // Copy the call trees, so that the cached answer does not keep a reference to the query's `HeaviestNodesRequest`. That request can refer to
-        // all call paths in the querier's cache, which could then not be freed.
+        // Copy the call trees, so that the cached answer does not keep a reference to the query's `HeaviestNodesRequest`. That request can
+        // refer to all call paths in the querier's cache, which could then not be freed.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
             trees.append(own, usize::MAX);
@@ -237,8 +237,8 @@ pub(crate) fn cache_block_outline(cache: &ResultCacheHandleForQuery, block: &Blo
     }
 }
 
-/// Splits off the cacheable parts of a query: one for the fully compacted blocks, and one for the newer blocks. They are separate, so that
-/// a new block does not invalidate the answer for the compacted days. `blocks` must be in ascending order.
+/// Splits off the cacheable parts of a query: one for the blocks of at least `LASTING_LEVEL`, and one for the newer blocks. They are
+/// separate, so that a new block does not invalidate the answer for the compacted days. `blocks` must be in ascending order.
 pub(crate) async fn choose_subqueries(
     cache: &ResultCacheHandleForQuery,
     names: &SymbolTablesSeenByQuery,

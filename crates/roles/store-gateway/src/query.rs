@@ -336,8 +336,8 @@ async fn answer_from_sums(
 }
 
 /// Widens the time range of a query for one block, in a way that does not change the result. If the range includes the block's first
-/// profile, its start moves a day earlier. If it includes the last profile, its end moves a day later. Queries for time series are left
-/// unchanged.
+/// profile, it is made to start at least a day before that profile. If it includes the last profile, it is made to end at least a day after
+/// it. Only queries for call trees, function sums and pprof are widened.
 ///
 /// A range that ends at the current time then covers the whole day. So the block's precomputed sum of that day can be read instead of
 /// single profiles.

@@ -32,7 +32,7 @@ impl std::fmt::Debug for StoreGatewayRpc {
     }
 }
 
-/// Creates the gRPC service for `flamelake_rpc::App::with_grpc_service`. It rejects messages larger than `message_bytes_max`.
+/// Creates the gRPC service for `flamelake_rpc::PortRoutes::with_grpc_service`. It rejects messages larger than `message_bytes_max`.
 pub fn store_gateway_service(
     gateway: Arc<dyn StoreGatewayApi>,
     message_bytes_max: usize,

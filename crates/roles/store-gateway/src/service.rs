@@ -31,7 +31,7 @@ const SMALL_CACHE_BYTES: u64 = 144 << 20;
 /// Returns how much of `store-gateway.cache-bytes-max` is for open blocks. The result cache gets the rest.
 ///
 /// Open blocks get 5/9 of the first `SMALL_CACHE_BYTES`. Every query of a long range needs the index of each day's block, even if its
-/// result is cached. They get only 3/8 of any further memory, because cached results then save more work per byte.
+/// result is cached. Open blocks get only 3/8 of any further memory, because cached results then save more work per byte.
 fn size_block_cache(cache_bytes: u64) -> u64 {
     let small_part = cache_bytes.min(SMALL_CACHE_BYTES);
     small_part / 9 * 5 + (cache_bytes - small_part) / 8 * 3
@@ -96,8 +96,9 @@ impl StoreGateway {
         self.shared.cache.evict_tenant(tenant).await;
     }
 
-    /// Preloads the indexes of blocks that are likely to be queried, in the given order, until two thirds of the cache of blocks are full. Returns the
-    /// number loaded. Call it after startup, and after blocks have moved between store-gateways.
+    /// Preloads the indexes of blocks that are likely to be queried, in the given order, until they fill a quarter of
+    /// `store-gateway.cache-bytes-max`. Returns the number loaded. Call it after startup, and after blocks have moved between
+    /// store-gateways.
     #[boxed]
     pub async fn preload_block_indexes(&self, blocks: Vec<(TenantId, Ulid)>) -> usize {
         warm_up::warm_up(&self.shared, blocks).await

@@ -66,7 +66,7 @@ pub struct BackupFailuresAndErasures {
 struct Run<'a> {
     request: &'a BackupRequest<'a>,
     history: &'a History<'a>,
-    /// The manifest (the stored description) of the previous snapshot. It is empty in the first run.
+    /// The manifest of the previous snapshot. It is empty in the first run.
     earlier: Manifest,
     /// Whether the backup was taken from a different Flamelake installation, and the run continues only because of `--replace`.
     is_foreign: bool,

@@ -140,7 +140,7 @@ impl<'a> History<'a> {
         self.damaged.iter().any(|key| *key > newest)
     }
 
-    /// Returns a tenant's catalog and its documents (objects such as settings and rules), from the copy that `part` describes.
+    /// Returns a tenant's catalog and its documents, such as settings and rules, from the copy that `part` describes.
     pub(crate) async fn read_tenant(
         &self,
         tenant: &TenantId,

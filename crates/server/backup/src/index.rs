@@ -62,8 +62,8 @@ impl OwnedObjects<'_> {
         Ok(serde_json::from_slice(&content)?)
     }
 
-    /// Stores an index (the list of a copy's objects), and returns its checksum. `intact` is the checksum of an index that is known to be
-    /// stored. If the new index has the same checksum, nothing is written.
+    /// Stores an index, and returns its checksum. `intact` is the checksum of an index that is known to be stored. If the new index has the
+    /// same checksum, nothing is written.
     pub(crate) async fn write_index(self, mut index: Index, intact: Option<&str>) -> anyhow::Result<String> {
         index.objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let content = Bytes::from(serde_json::to_vec(&index)?);

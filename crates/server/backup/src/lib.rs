@@ -1,5 +1,5 @@
-//! Backups and restores (docs/design/backup.md). A [`BackupRequest`] adds a snapshot to a backup location, and a [`RestoreRequest`] copies a snapshot
-//! back into a storage.
+//! Backups and restores (docs/design/backup.md). A [`BackupRequest`] adds a snapshot to a backup location, and a [`RestoreRequest`] copies
+//! a snapshot back into a storage.
 //!
 //! In both operations, each tenant succeeds or fails independently. The decisions are pure functions with unit tests:
 //!

@@ -54,8 +54,8 @@ pub struct RestoreRequest<'a> {
     pub new_name: Option<TenantId>,
     /// The flag `--at`: use the newest snapshot up to this time. With `None`, the newest snapshot that contains the requested data is used.
     pub at_ms: Option<i64>,
-    /// The flag `--undo`: changes made after the snapshot that the restore must revert. These are delete requests, token revocations and
-    /// tenant removals.
+    /// The flag `--undo`: changes made after the snapshot that the restore must revert. These are delete requests, token revocations, and
+    /// suspensions and removals of tenants.
     pub undo: ChangesToUndo,
     /// Set if the caller has found that servers use the storage. The text describes the evidence, for error messages.
     pub evidence_of_use: Option<String>,

@@ -1,8 +1,8 @@
 //! The lifecycle of a process in a cluster: the order in which it starts and stops, and its registration in the ring. This crate also
 //! finds the members that the roles call, and recovers the logs of lost ingesters.
 //!
-//! The server and the simulation both use it. All calls to other processes go through [`MemberConnector`], and all time comes from a clock. It does
-//! not depend on settings, ports or routes.
+//! The server and the simulation both use this crate. All calls to other processes go through [`MemberConnector`], and all time comes from
+//! a clock. The crate does not depend on settings, ports or routes.
 
 mod lifecycle;
 mod cluster;

@@ -137,7 +137,7 @@ impl Registration {
         }
     }
 
-    /// Returns once every healthy member has seen a ring that includes this process, or after a timeout.
+    /// Returns once every healthy querier and ingester has seen a ring that includes this process, or after a timeout.
     async fn announce_to_all(&self) {
         let is_in = |snapshot: &flamelake_ring::RingSnapshot| {
             snapshot.get(&self.instance.id).is_some_and(|seen| seen.member.incarnation == self.instance.incarnation)

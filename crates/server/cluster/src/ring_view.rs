@@ -14,7 +14,7 @@ pub struct KnownIngester {
 /// The ingesters in one version of the cluster's member list.
 #[derive(Clone, Debug)]
 pub struct VersionedIngesterList {
-    /// The version of the ring, which increases with every change.
+    /// The version of the member list. It rises when members or their positions on the hash ring change.
     pub epoch: u64,
     /// All ingesters, in any state.
     pub ingesters: Vec<KnownIngester>,

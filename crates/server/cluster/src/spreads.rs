@@ -21,8 +21,8 @@ const OWN_TIME_WITHIN_S: i64 = 600;
 /// Maximum number of `IngesterCountRule` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;
 
-/// The `IngesterCountRule` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during a period.
-/// All times are in Unix seconds.
+/// The `IngesterCountRule` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during
+/// a period. All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
     /// The entries that distributors have published in etcd, each with a number of ingesters for a service. Routing uses only published

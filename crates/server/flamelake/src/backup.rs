@@ -35,8 +35,7 @@ use crate::single::recorded_disks;
 const LINE_EVERY: Duration = Duration::from_secs(30);
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
-/// Runs a backup command. `server` has the settings of the servers. Of the settings in `backup`, only `storage.*` is used, which gives the
-/// location of the backup.
+/// Runs a backup command. `server` has the settings of the servers. In `backup`, the keys `storage.*` give the location of the backup.
 pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &ServerSettings) -> anyhow::Result<()> {
     let Command { tenants, action } = command;
     let progress = ProgressCounters::default();

@@ -13,8 +13,8 @@ use crate::config::ServerSettings;
 /// The age above which an unfinished file counts as abandoned in a shared folder, where other members may still be writing.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The subfolders of the storage folder that this server writes. Only these are cleaned, because the storage folder, such as `data`, may
-/// also hold files of the user.
+/// The subfolders of the storage folder that are cleaned. The rest is left alone, because the storage folder, such as `data`, may also hold
+/// files of the user.
 const SERVER_FOLDERS: [&str; 3] = ["log", "probe", "tenants"];
 
 /// Removes the files. Failures are only logged, because the first query will report an unreadable folder.

@@ -41,7 +41,7 @@ const REPLAY: &str = "replay of older logs";
 const BUCKET: &str = "the bucket, which another server has taken over";
 const START: &str = "start";
 
-/// Runs until SIGTERM or SIGINT. `flamelake_cluster::Lifecycle` defines the order in which the parts stop.
+/// Runs until SIGTERM or SIGINT. `flamelake_cluster::ProcessLifecycle` defines the order in which the parts stop.
 pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> anyhow::Result<()> {
     let mut settings = given.clone();
     memory::derive(&mut settings, values);

@@ -1,4 +1,5 @@
-//! The server behind `flamelake ui`, `flamelake demo` and `flamelake mcp FILE`. It is this program in a child process, and serves one developer's files.
+//! The server behind `flamelake ui`, `flamelake demo` and `flamelake mcp FILE`. It is this program in a child process, and serves one
+//! developer's files.
 
 use std::path::Path;
 use std::process::Command;

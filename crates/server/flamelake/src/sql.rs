@@ -1,5 +1,6 @@
 //! `flamelake sql`: SQL over the live blocks of a tenant, without a server. DuckDB does the work as a separate program
-//! (`docs/decisions.md#7-sql-runs-in-duckdb-outside-of-the-server`). This module only specifies which blocks are live and where they are stored.
+//! (`docs/decisions.md#7-sql-runs-in-duckdb-outside-of-the-server`). This module only specifies which blocks are live and where they are
+//! stored.
 
 mod script;
 

@@ -136,7 +136,7 @@ impl LocalRoles {
     }
 }
 
-/// Builds the routes at which this process reports its view of the ring (the list of cluster members) to other processes and to operators.
+/// Builds the routes at which this process reports its view of the ring to other processes and to operators.
 fn membership(deps: &Deps<'_>) -> Contribution {
     let ring = deps.cluster.ring_handle();
     Contribution {

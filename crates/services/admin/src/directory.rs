@@ -46,7 +46,7 @@ pub struct TenantDirectory {
     pub(crate) visits: Mutex<AccessTracker>,
     /// Held while this process stores a change, so that its own requests do not compete for the same version number.
     writing: tokio::sync::Mutex<()>,
-    /// Whether this process has stored a change since it last updated the version marker (the object with the newest version number).
+    /// Whether this process has stored a change since it last updated the version marker.
     is_marker_due: AtomicBool,
 }
 

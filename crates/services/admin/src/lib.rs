@@ -1,7 +1,7 @@
 //! The admin API: tenants with their limits and tokens, usage, and the removal of a tenant (docs/design/admin.md).
 //!
-//! The [`TenantDirectory`] is the list of tenants, limits and tokens. Every process keeps a copy of it up to date and serves the routes. The
-//! compactor that owns a tenant counts its usage and erases it, in the background.
+//! The [`TenantDirectory`] is the list of tenants, limits and tokens. Every process keeps a copy of it up to date and serves the routes.
+//! The compactor that owns a tenant counts its usage and erases it, in the background.
 //!
 //! A *life* is one use of a tenant's name. It ends when the tenant is erased, and a *receipt* records that. A *meter* counts work in the
 //! memory of one process. A *statement* is the stored usage of one life in one month.

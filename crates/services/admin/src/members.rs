@@ -168,7 +168,7 @@ impl AdminService {
     }
 
     /// Drops an erased tenant's in-memory rows and cached catalog, which could otherwise be written to the bucket while its objects are
-    /// deleted. Other caches need no clearing, because they distinguish the erased tenant from a later one with the same name.
+    /// deleted. Other caches need not be cleared here, because they distinguish the erased tenant from a later one with the same name.
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
             return Err(StatusError::unavailable(format!(

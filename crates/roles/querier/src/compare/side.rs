@@ -135,8 +135,8 @@ impl<'a> SideReader<'a> {
             ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
-        // The call trees must add up to the total that `join_consecutive_reports` computes over all time ranges. So weight each range in the same way:
-        // by its seconds for a rate, or by its number of profiles for an average.
+        // The call trees must add up to the total that `join_consecutive_reports` computes over all time ranges. So weight each range in
+        // the same way: by its seconds for a rate, or by its number of profiles for an average.
         let weight = if total.measure == AggregationMethod::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
         self.selection.append(selection);

@@ -19,8 +19,8 @@ use crate::overview::ServiceFindingsCallback;
 use crate::service::Caller;
 
 impl Querier {
-    /// Returns the route `/api/v1/overview`. It is separate from [`Self::http`] because it needs the findings service, which is created
-    /// after the querier.
+    /// Returns the route `/api/v1/overview`. It is separate from [`Self::http_routes`] because it needs the findings service, which is
+    /// created after the querier.
     pub fn overview_routes(&self, tenancy: TenancyMode, load_findings: ServiceFindingsCallback) -> Router {
         Router::new()
             .route("/api/v1/overview", get(overview))

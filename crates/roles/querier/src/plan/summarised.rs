@@ -63,7 +63,7 @@ impl Plan {
     }
 
     /// Lists the services or profile types in the blocks for which the catalog has only a summary. It gets them from each block's list of
-    /// partitions, so it also removes these blocks from the request to the store-gateways.
+    /// partitions. Each block whose list could be read is removed from the request to the store-gateways.
     async fn list_services(
         &mut self,
         catalog: &dyn Catalog,

@@ -10,8 +10,7 @@ use flamelake_model::TenantId;
 use flamelake_model::top_k::{CallTreeSet, CallTrie, CallTriesCachedByQuerier};
 use parking_lot::Mutex;
 
-/// A least-recently-used cache of call tries (trees of call paths without values), with a size limit in bytes. It stays empty if all roles
-/// run in one process.
+/// A least-recently-used cache of call tries, with a size limit in bytes. It stays empty if all roles run in one process.
 #[derive(Debug)]
 pub(super) struct ReceivedTries {
     bytes_max: usize,

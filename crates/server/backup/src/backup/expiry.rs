@@ -21,7 +21,7 @@ pub(super) enum SnapshotDecision {
 pub(super) struct Expiry {
     /// The decision for each snapshot, in the order of the manifests.
     pub(super) fates: Vec<SnapshotDecision>,
-    /// The tenants that lose at least one old copy in the backup. The name `@directory` stands for the list of tenants and tokens.
+    /// The tenants that lose at least one old copy in the backup. It can also contain `@directory`.
     pub(super) shortened: BTreeSet<String>,
 }
 

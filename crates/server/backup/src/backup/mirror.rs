@@ -46,8 +46,8 @@ impl BackupRequest<'_> {
         Ok(manifest)
     }
 
-    /// Writes the list of a tenant's objects in the backup (its index), and returns the checksum of that list. Returns `None` if the
-    /// tenant's first backup was interrupted.
+    /// Writes the index that lists a tenant's objects in the backup, and returns its checksum. Returns `None` if the tenant's first backup
+    /// was interrupted.
     async fn index_tenant(&self, tenant: &TenantId) -> anyhow::Result<Option<String>> {
         let Self { backup, report, .. } = self;
         if backup.catalog.read_backup_copy(tenant).await?.is_some_and(|state| state.version == 0) {

@@ -38,7 +38,7 @@ struct NamedObjects {
     checksums: HashSet<String>,
 }
 
-/// The two leases (locks that expire) that a backup run must hold while it removes anything: one for writing, and one for removing.
+/// The two leases that a backup run must hold while it removes anything: one for writing, and one for removing.
 #[derive(Clone, Copy, Debug)]
 struct Leases<'a> {
     writing: &'a Lease<'a>,

@@ -1,5 +1,5 @@
 //! Backs up one tenant. The objects are written in such an order that a server could use a copy of the backup as its storage after every
-//! step. The backup therefore stays readable even without its snapshot descriptions (manifests).
+//! step. The backup therefore stays readable even without its manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 

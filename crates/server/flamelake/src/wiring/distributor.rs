@@ -85,7 +85,7 @@ fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Re
     ))
 }
 
-/// Converts a tenant's limit on request bodies from MiB to bytes. If `mib` is 0 (no limit), returns a fixed maximum that still fits into
+/// Converts the default limit on request bodies from MiB to bytes. If `mib` is 0 (no limit), returns a fixed maximum that still fits into
 /// memory.
 fn body_bytes_max(mib: f64) -> usize {
     const UNBOUNDED: usize = 1 << 30;

@@ -26,7 +26,7 @@ pub(super) struct Store {
 /// symboliser.
 pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
-    // Only the roles that write to the bucket test the object store at startup, so a read-only process needs no write permission.
+    // Only ingesters and compactors test the object store at startup, so a read-only process needs no write permission.
     if deps.roles.has(ClusterRole::Ingester) || deps.roles.has(ClusterRole::Compactor) {
         arbiter::check_store(&bucket, deps.settings, deps.clock).await?;
     }

@@ -26,8 +26,7 @@ use crate::prometheus_api::metrics::SelectedMetric;
 /// Up to this length of the query's range, each pushed profile is read individually. For longer ranges, profiles are summed per time
 /// bucket.
 const SINGLE_PUSHES_MS: i64 = 3 * HOUR_MS;
-/// The possible lengths of the time buckets (cells) in which values are read. The longer ones match the periods for which blocks have
-/// precomputed sums.
+/// The possible lengths of the cells in which values are read. The longer ones match the periods for which blocks have precomputed sums.
 const CELLS_MS: [i64; 10] = [
     SECOND_MS,
     5 * SECOND_MS,
@@ -40,9 +39,9 @@ const CELLS_MS: [i64; 10] = [
     6 * HOUR_MS,
     24 * HOUR_MS,
 ];
-/// The number of time buckets (cells) to aim for in each PromQL window, such as `[5m]`.
+/// The number of cells to aim for in each PromQL window, such as `[5m]`.
 const CELLS_PER_WINDOW: i64 = 12;
-/// If the range would have more time buckets (cells) than this, longer ones are used, up to the length of the PromQL window.
+/// If the range would have more cells than this, longer ones are used, up to the length of the PromQL window.
 const CELLS_MAX: i64 = 3000;
 /// PromQL's `increase` returns a warning if the profiler was measuring for less than this fraction of the time. The result then
 /// underestimates the real usage.
@@ -226,7 +225,7 @@ fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) 
 /// Converts values that were read per time bucket into the amount in each PromQL window.
 #[derive(Debug)]
 struct Weighing {
-    /// The stored names of the labels that identify a cohort, which is a set of processes whose values are read as one sum.
+    /// The stored names of the labels that identify a cohort.
     keys: Vec<String>,
     /// The PromQL names of the labels that the result must have, except `function`.
     wanted: Vec<String>,

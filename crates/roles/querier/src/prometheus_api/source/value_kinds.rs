@@ -57,8 +57,7 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Checks that a PromQL function is applied to suitable profile types, and returns a warning if it is not. A type holds either amounts,
-/// such as CPU time, or states, such as memory in use.
+/// Checks that a PromQL function is applied to suitable profile types, and returns a warning if it is not.
 ///
 /// If the function requires states, the types with amounts are removed from `value_kinds`. It is an error if no type remains.
 ///
