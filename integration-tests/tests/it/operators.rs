@@ -18,7 +18,7 @@ mod neighbours;
 mod checks;
 
 use anyhow::ensure;
-use flamelake_testkit::{iteration_count_for_test_mode, random_seed_for_test};
+use flamelake_testkit::{iteration_count_for_test_mode, seed_for_test};
 use futures::{StreamExt as _, stream};
 
 use self::installation::Installation;
@@ -49,7 +49,7 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn any_sequence_of_an_operators_actions_agrees_with_the_model() -> anyhow::Result<()> {
-    let first = random_seed_for_test("operators");
+    let first = seed_for_test("operators");
     let count =
         std::env::var("FLAMELAKE_STORIES").map_or(Ok(iteration_count_for_test_mode(3, 60)), |text| text.parse())?;
     let report = async |seed| {

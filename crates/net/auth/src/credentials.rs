@@ -141,7 +141,10 @@ mod tests {
         headers.append(header::AUTHORIZATION, http::HeaderValue::from_static("Token s3cret"));
         assert!(!token(&headers).unwrap_err().message.contains("s3cret"));
         headers.append(header::AUTHORIZATION, http::HeaderValue::from_static("Bearer other"));
-        assert_eq!(token(&headers).unwrap_err().message, "more than one Authorization header");
+        assert_eq!(
+            token(&headers).unwrap_err().message,
+            "the request has more than one Authorization header: send only one"
+        );
     }
 
     #[test]

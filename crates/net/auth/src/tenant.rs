@@ -59,7 +59,7 @@ impl RequestTenants {
 
     /// Returns the only tenant of a request, for a query that does not support several tenants. Fails with `invalid_argument` if the
     /// request names more or fewer. `query_name` names the query in that error.
-    pub fn single_tenant_for_read(&self, query_name: &str) -> Result<&TenantId, StatusError> {
+    pub fn require_single_tenant(&self, query_name: &str) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
@@ -127,6 +127,6 @@ mod tests {
     fn one_of_two_is_refused() {
         let both = RequestTenants(TenantId::parse_list("a|b").unwrap());
         assert_eq!(both.single_tenant_for_write().unwrap_err().code, ErrorCode::Unauthenticated);
-        assert_eq!(both.single_tenant_for_read("profile stats").unwrap_err().code, ErrorCode::InvalidArgument);
+        assert_eq!(both.require_single_tenant("profile stats").unwrap_err().code, ErrorCode::InvalidArgument);
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[
 /// Whether a series declares that its values are cumulative, so that each profile includes the earlier ones. Go's godeltaprof library
 /// always sends only the change since its previous profile, so its `__delta__` label is ignored.
 fn is_cumulative(series: &PushSeries) -> bool {
-    series.label(label_name::DELTA_COMPUTATION_ENABLED) == "true"
+    series.label(label_name::VALUES_ARE_CUMULATIVE) == "true"
         && !series.label(label_name::NAME).starts_with("godeltaprof_")
 }
 

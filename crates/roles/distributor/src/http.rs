@@ -103,7 +103,7 @@ impl Distributor {
         for one in series.iter_mut().chain(&mut idle) {
             // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
             // that it does not count against the limit on labels.
-            one.labels.retain(|(name, value)| name != label_name::DELTA_COMPUTATION_ENABLED || value != "true");
+            one.labels.retain(|(name, value)| name != label_name::VALUES_ARE_CUMULATIVE || value != "true");
             if is_average && one.label(label_name::SNAPSHOT_SAMPLE_TYPES).is_empty() {
                 one.labels.push((label_name::SNAPSHOT_SAMPLE_TYPES.to_owned(), ALL_TYPES.to_owned()));
             }

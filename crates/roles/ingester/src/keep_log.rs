@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogOfEarlierRun, LogSegmentConfirmedTooLate, LogStore,
-    open_logs_of_earlier_runs,
+    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogSegmentConfirmedTooLate, LogStore, ReplayableLog,
+    open_replayable_logs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_pprof::frame::ProfileFrame;
@@ -75,7 +75,7 @@ impl LogKeeper {
     /// same ingester name may still be running. Replaying its log closes that log, and the earlier process then opens a new one.
     async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
-        let mut later = open_logs_of_earlier_runs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
+        let mut later = open_replayable_logs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
         later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
         for epoch in &later {
             let rows = replay(&self.shared, epoch, 0).await?;
@@ -133,7 +133,7 @@ impl LogKeeper {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
-        let epoch = LogOfEarlierRun::open(&self.logs, id).await?;
+        let epoch = ReplayableLog::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
         if let Some(late) = journal.segment_confirmed_too_late() {
             self.restore_late_ids(&epoch, &late).await?;
@@ -148,7 +148,7 @@ impl LogKeeper {
     /// other ingester may already have deleted the segment.
     async fn restore_late_ids(
         &self,
-        epoch: &LogOfEarlierRun,
+        epoch: &ReplayableLog,
         late: &LogSegmentConfirmedTooLate,
     ) -> Result<(), IngesterError> {
         let log = epoch.log_name();

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_journal::{JournalError, LogOfEarlierRun, LogStore, open_logs_of_earlier_runs};
+use flamelake_journal::{JournalError, LogStore, ReplayableLog, open_replayable_logs};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use futures::StreamExt;
@@ -153,7 +153,7 @@ impl SideHeads {
             return Ok(true);
         }
         let pass = side.passes_started.fetch_add(1, Ordering::AcqRel) + 1;
-        let epochs = open_logs_of_earlier_runs(logs, missing, None).await?;
+        let epochs = open_replayable_logs(logs, missing, None).await?;
         if progress.read.keys().any(|log| epochs.iter().all(|epoch| epoch.log_name() != *log)) {
             return Ok(false);
         }
@@ -175,7 +175,7 @@ impl SideHeads {
     async fn read_epoch(
         &self,
         side: &SideHead,
-        epoch: &LogOfEarlierRun,
+        epoch: &ReplayableLog,
         progress: &mut ReadProgress,
         missing: &str,
     ) -> Result<(), IngesterError> {

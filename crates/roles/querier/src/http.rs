@@ -177,7 +177,7 @@ fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs),
 
 async fn tenant_limits(State(routes): State<Arc<Routes>>, headers: HeaderMap) -> Result<Response, HttpError> {
     let tenants = routes.tenancy.tenants(&headers)?;
-    let limits = routes.querier.tenant_limits(tenants.single_tenant_for_read("limits")?);
+    let limits = routes.querier.tenant_limits(tenants.require_single_tenant("limits")?);
     Ok(Json(about::limits(&limits)).into_response())
 }
 

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
 use flamelake_ingester::BlockBuilder;
-use flamelake_journal::{JournalError, LogOfEarlierRun, WriteAheadLogSegment, open_logs_of_earlier_runs};
+use flamelake_journal::{JournalError, ReplayableLog, WriteAheadLogSegment, open_replayable_logs};
 use flamelake_model::TenantId;
 use futures::StreamExt as _;
 
@@ -51,7 +51,7 @@ impl Spool {
         let mut spool = Self { file, end: 0, tenants: BTreeMap::new(), damage: Vec::new() };
         for logs in &place.logs {
             for ingester in logs.ingesters().await? {
-                for epoch in open_logs_of_earlier_runs(logs, &ingester, None).await? {
+                for epoch in open_replayable_logs(logs, &ingester, None).await? {
                     spool
                         .read_log(&epoch, wanted, report)
                         .await
@@ -64,7 +64,7 @@ impl Spool {
 
     async fn read_log(
         &mut self,
-        epoch: &LogOfEarlierRun,
+        epoch: &ReplayableLog,
         wanted: &BTreeSet<TenantId>,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {

@@ -40,7 +40,7 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
         ),
         expiry: IntGaugeVec::named(
             "flamelake_certificate_expiry_timestamp_seconds",
-            "When the first certificate of a chain (use=certificate) or the last CA certificate of a file (use=authorities) expires, in Unix seconds.",
+            "The earliest expiry in a certificate chain (use=certificate), or the latest in a file of CA certificates (use=authorities), in Unix seconds.",
             &["file", "use"],
         ),
     };

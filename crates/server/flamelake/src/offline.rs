@@ -12,7 +12,7 @@ use flamelake_catalog::{CatalogState, CatalogStore, CatalogVerification};
 use flamelake_cli::terminal::print_to_stdout;
 use flamelake_cli::{ErrorWithExitCode, show_time};
 use flamelake_journal::{
-    JournalConfig, LogOfEarlierRun, LogStore, WriteAheadLogSegment, open_log_store, open_logs_of_earlier_runs,
+    JournalConfig, LogStore, ReplayableLog, WriteAheadLogSegment, open_log_store, open_replayable_logs,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StoreFeatureCheck};
@@ -313,7 +313,7 @@ impl Offline {
         let logs = self.logs()?;
         let mut text = format!("{:<30}  {:<26}  BYTES\n", "INGESTER", "EPOCH");
         for ingester in logs.ingesters().await?.iter().filter(|name| only.is_none_or(|only| only == *name)) {
-            for epoch in open_logs_of_earlier_runs(&logs, ingester, None).await? {
+            for epoch in open_replayable_logs(&logs, ingester, None).await? {
                 writeln!(text, "{ingester:<30}  {:<26}  {}", epoch.id().epoch, bytes_of(&epoch).await)?;
             }
         }
@@ -325,7 +325,7 @@ impl Offline {
     /// Lists the segments of a log. It does not seal the log, because an ingester may still be writing to it.
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
-        let epochs = open_logs_of_earlier_runs(&logs, ingester, None).await?;
+        let epochs = open_replayable_logs(&logs, ingester, None).await?;
         ensure!(
             !epochs.is_empty(),
             "ingester {ingester:?} has no log: run `flamelake admin log list` to see which ingesters have a write-ahead log"
@@ -350,7 +350,7 @@ impl Offline {
     /// Formats one line for each tenant in a segment.
     async fn lines(
         &self,
-        epoch: &LogOfEarlierRun,
+        epoch: &ReplayableLog,
         segment: &WriteAheadLogSegment,
         covered: &mut Watermarks,
     ) -> anyhow::Result<String> {
@@ -390,7 +390,7 @@ impl Offline {
 /// The last segment whose rows are stored in blocks, by tenant and write-ahead log.
 type Watermarks = BTreeMap<(TenantId, String), u64>;
 
-async fn bytes_of(epoch: &LogOfEarlierRun) -> String {
+async fn bytes_of(epoch: &ReplayableLog) -> String {
     epoch.stored_bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
 }
 

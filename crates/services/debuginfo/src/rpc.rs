@@ -24,7 +24,7 @@ impl DebugInfoUploads {
             .with_unary_method(method!("ShouldInitiateUpload"), MethodIdempotence::No, move |context, request| {
                 let uploads = should.clone();
                 async move {
-                    uploads.should_initiate(context.tenants.single_tenant_for_read("debug information")?, request).await
+                    uploads.should_initiate(context.tenants.require_single_tenant("debug information")?, request).await
                 }
             })
             .with_unary_method(
@@ -34,7 +34,7 @@ impl DebugInfoUploads {
                     let uploads = finished.clone();
                     async move {
                         uploads
-                            .finish(context.tenants.single_tenant_for_read("debug information")?, &request.gnu_build_id)
+                            .finish(context.tenants.require_single_tenant("debug information")?, &request.gnu_build_id)
                             .await
                     }
                 },
@@ -44,7 +44,7 @@ impl DebugInfoUploads {
                 MethodIdempotence::Yes,
                 move |context, _: v1::ListDebuginfoRequest| {
                     let uploads = list.clone();
-                    async move { uploads.list(context.tenants.single_tenant_for_read("debug information")?).await }
+                    async move { uploads.list(context.tenants.require_single_tenant("debug information")?).await }
                 },
             )
             .with_unary_method(
@@ -54,7 +54,7 @@ impl DebugInfoUploads {
                     let uploads = delete.clone();
                     async move {
                         uploads
-                            .delete(context.tenants.single_tenant_for_read("debug information")?, &request.gnu_build_id)
+                            .delete(context.tenants.require_single_tenant("debug information")?, &request.gnu_build_id)
                             .await
                     }
                 },

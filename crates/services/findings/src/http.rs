@@ -46,7 +46,7 @@ impl Request {
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
-        self.tenants.single_tenant_for_read("a change of findings")
+        self.tenants.require_single_tenant("a change of findings")
     }
 
     fn limit(&self) -> Result<usize, StatusError> {
@@ -166,7 +166,7 @@ async fn releases(
     // A CI job must not get the verdict on another tenant's release, so a request for one version of a service must name exactly one
     // tenant.
     if version.is_some() {
-        request.tenants.single_tenant_for_read("the verdict on a version")?;
+        request.tenants.require_single_tenant("the verdict on a version")?;
     }
     let mut lists = Vec::new();
     for tenant in &request.tenants {

@@ -174,22 +174,22 @@ impl RecordingRules {
         RpcRouter::new()
             .with_unary_method(GET, MethodIdempotence::Yes, move |context, request: v1::GetRecordingRuleRequest| {
                 let rules = get.clone();
-                async move { rules.get(context.tenants.single_tenant_for_read(WHAT)?, &request.id).await }
+                async move { rules.get(context.tenants.require_single_tenant(WHAT)?, &request.id).await }
             })
             .with_unary_method(LIST, MethodIdempotence::Yes, move |context, _: v1::ListRecordingRulesRequest| {
                 let rules = list.clone();
-                async move { rules.list(context.tenants.single_tenant_for_read(WHAT)?).await }
+                async move { rules.list(context.tenants.require_single_tenant(WHAT)?).await }
             })
             .with_unary_method(UPSERT, MethodIdempotence::No, move |context, request| {
                 let rules = upsert.clone();
-                async move { rules.upsert(context.tenants.single_tenant_for_read(WHAT)?, request).await }
+                async move { rules.upsert(context.tenants.require_single_tenant(WHAT)?, request).await }
             })
             .with_unary_method(
                 DELETE,
                 MethodIdempotence::No,
                 move |context, request: v1::DeleteRecordingRuleRequest| {
                     let rules = delete.clone();
-                    async move { rules.delete(context.tenants.single_tenant_for_read(WHAT)?, &request.id).await }
+                    async move { rules.delete(context.tenants.require_single_tenant(WHAT)?, &request.id).await }
                 },
             )
     }

@@ -87,7 +87,7 @@ impl AdHocProfiles {
         RpcRouter::new()
             .with_unary_method(UPLOAD, MethodIdempotence::No, move |context, request| {
                 let profiles = upload.clone();
-                async move { profiles.upload(context.tenants.single_tenant_for_read(WHAT)?, request).await }
+                async move { profiles.upload(context.tenants.require_single_tenant(WHAT)?, request).await }
             })
             .with_body_size_limit(UPLOAD, MESSAGE_BYTES_MAX)
             .with_unary_method(
@@ -95,7 +95,7 @@ impl AdHocProfiles {
                 MethodIdempotence::Yes,
                 move |context, request| {
                     let profiles = get.clone();
-                    async move { profiles.get(context.tenants.single_tenant_for_read(WHAT)?, request).await }
+                    async move { profiles.get(context.tenants.require_single_tenant(WHAT)?, request).await }
                 },
             )
             .with_unary_method(
@@ -103,7 +103,7 @@ impl AdHocProfiles {
                 MethodIdempotence::Yes,
                 move |context, _: v1::AdHocProfilesListRequest| {
                     let profiles = list.clone();
-                    async move { profiles.list(context.tenants.single_tenant_for_read(WHAT)?).await }
+                    async move { profiles.list(context.tenants.require_single_tenant(WHAT)?).await }
                 },
             )
             .with_unary_method(
@@ -111,7 +111,7 @@ impl AdHocProfiles {
                 MethodIdempotence::Yes,
                 move |context, request| {
                     let profiles = diff.clone();
-                    async move { profiles.diff(context.tenants.single_tenant_for_read(WHAT)?, request).await }
+                    async move { profiles.diff(context.tenants.require_single_tenant(WHAT)?, request).await }
                 },
             )
     }

@@ -71,16 +71,16 @@ impl TenantSettingsService {
                 MethodIdempotence::Yes,
                 move |context, _: v1::GetSettingsRequest| {
                     let settings = get.clone();
-                    async move { settings.get(context.tenants.single_tenant_for_read("settings")?).await }
+                    async move { settings.get(context.tenants.require_single_tenant("settings")?).await }
                 },
             )
             .with_unary_method("/settings.v1.SettingsService/Set", MethodIdempotence::No, move |context, request| {
                 let settings = set.clone();
-                async move { settings.set(context.tenants.single_tenant_for_read("settings")?, request).await }
+                async move { settings.set(context.tenants.require_single_tenant("settings")?, request).await }
             })
             .with_unary_method("/settings.v1.SettingsService/Delete", MethodIdempotence::No, move |context, request| {
                 let settings = delete.clone();
-                async move { settings.delete(context.tenants.single_tenant_for_read("settings")?, request).await }
+                async move { settings.delete(context.tenants.require_single_tenant("settings")?, request).await }
             })
     }
 

@@ -137,7 +137,7 @@ impl EnabledVcs {
         context: &RequestContext,
         request: v1::GithubLoginRequest,
     ) -> Result<ResponseWithHeaders<v1::GithubLoginResponse>, StatusError> {
-        let tenant = context.tenants.single_tenant_for_read(FEATURE_NAME)?;
+        let tenant = context.tenants.require_single_tenant(FEATURE_NAME)?;
         let code = request.authorization_code;
         if code.is_empty() || code.len() > CODE_BYTES_MAX {
             return Err(StatusError::invalid_argument(
@@ -246,7 +246,7 @@ impl EnabledVcs {
     }
 
     fn session<'a>(&self, context: &'a RequestContext) -> Result<(&'a TenantId, Session), StatusError> {
-        let tenant = context.tenants.single_tenant_for_read(FEATURE_NAME)?;
+        let tenant = context.tenants.require_single_tenant(FEATURE_NAME)?;
         let sealed = session::from_headers(&context.headers)?;
         let opened = self.sealer.open(tenant, sealed)?;
         Ok((tenant, opened.ok_or_else(|| unauthenticated("the session does not belong to this tenant: log in again"))?))

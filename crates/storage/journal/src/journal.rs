@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
 use crate::segment::BODY_BYTES_MAX;
-use crate::{JournalConfig, JournalEntry, JournalError, LogOfEarlierRun};
+use crate::{JournalConfig, JournalEntry, JournalError, ReplayableLog};
 use uncovered::UncoveredBytes;
 
 /// Queued bytes are counted in semaphore permits of this size.
@@ -119,7 +119,7 @@ struct OpenEpoch {
 
 impl Journal {
     /// Begins a new write-ahead log, and writes an empty first segment so that the log appears in listings. Before you call this, replay
-    /// the ingester's earlier logs, which [`open_logs_of_earlier_runs`](crate::open_logs_of_earlier_runs) returns.
+    /// the ingester's earlier logs, which [`open_replayable_logs`](crate::open_replayable_logs) returns.
     #[boxed]
     pub async fn start(
         store: Arc<dyn LogStore>,
@@ -280,7 +280,7 @@ impl Journal {
         // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
         // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {
-            LogOfEarlierRun::open(&self.shared.store, id.clone()).await?.delete_and_report_if_fully_removed().await?;
+            ReplayableLog::open(&self.shared.store, id.clone()).await?.delete_and_report_if_fully_removed().await?;
             tracing::info!(
                 log = log_name,
                 last,

@@ -9,39 +9,39 @@ use crate::log::{LogId, LogStore, ReplayableLog};
 use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-/// The write-ahead log of an earlier ingester run, which can be replayed. After
+/// A stored write-ahead log that is opened for reading, usually that of an earlier run of an ingester. After
 /// [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number), no process can append to it.
-pub struct LogOfEarlierRun {
+pub struct ReplayableLog {
     id: LogId,
     log: Box<dyn ReplayableLog>,
     clock: SharedClock,
     metrics: JournalMetrics,
 }
 
-impl std::fmt::Debug for LogOfEarlierRun {
+impl std::fmt::Debug for ReplayableLog {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "LogOfEarlierRun({})", self.id.name())
+        write!(f, "ReplayableLog({})", self.id.name())
     }
 }
 
 /// Opens all write-ahead logs of an ingester, oldest first. `excluded_log_name` is the name (`<ingester>/<epoch>`) of the log that is being
 /// written now, which is left out.
-pub async fn open_logs_of_earlier_runs(
+pub async fn open_replayable_logs(
     store: &Arc<dyn LogStore>,
     ingester_name: &str,
     excluded_log_name: Option<&str>,
-) -> Result<Vec<LogOfEarlierRun>, JournalError> {
+) -> Result<Vec<ReplayableLog>, JournalError> {
     let mut found = Vec::new();
     for epoch in store.epochs(ingester_name).await? {
         let id = LogId { ingester: ingester_name.to_owned(), epoch };
         if excluded_log_name != Some(id.name().as_str()) {
-            found.push(LogOfEarlierRun::open(store, id).await?);
+            found.push(ReplayableLog::open(store, id).await?);
         }
     }
     Ok(found)
 }
 
-impl LogOfEarlierRun {
+impl ReplayableLog {
     /// Opens the write-ahead log with this id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
         let log = store.open_old(&id).await?;

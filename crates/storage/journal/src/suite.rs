@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
-    DurableEntrySink, InMemoryEntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId,
-    LogOfEarlierRun, LogStore, WriteAheadLogSegment, open_logs_of_earlier_runs,
+    DurableEntrySink, InMemoryEntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
+    ReplayableLog, WriteAheadLogSegment, open_replayable_logs,
 };
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
@@ -83,7 +83,7 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
 
 /// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
 pub async fn seal_log_and_read_segments(
-    epoch: &LogOfEarlierRun,
+    epoch: &ReplayableLog,
     after_segment_number: u64,
 ) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
     epoch.seal_and_return_last_segment_number().await.unwrap();
@@ -91,7 +91,7 @@ pub async fn seal_log_and_read_segments(
 }
 
 /// Like [`seal_log_and_read_segments`], flattened to `(seq, entry)`. Panics on damage.
-pub async fn seal_log_and_read_entries(epoch: &LogOfEarlierRun, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
+pub async fn seal_log_and_read_entries(epoch: &ReplayableLog, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
     let segments = seal_log_and_read_segments(epoch, after_segment_number).await;
     let entries = |segment: Result<WriteAheadLogSegment, JournalError>| {
         let segment = segment.unwrap();
@@ -114,7 +114,7 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
     let applied = head.applied_entries();
     assert_eq!(applied.len(), 100);
     assert!(
-        open_logs_of_earlier_runs(&store, "one", Some(&name)).await.unwrap().is_empty(),
+        open_replayable_logs(&store, "one", Some(&name)).await.unwrap().is_empty(),
         "the open epoch is not an old one"
     );
     journal.close().await;
@@ -122,8 +122,8 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
     drop((journal, store));
 
     let store = open().await;
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
-    assert_eq!(epochs.iter().map(LogOfEarlierRun::log_name).collect::<Vec<_>>(), [name]);
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
+    assert_eq!(epochs.iter().map(ReplayableLog::log_name).collect::<Vec<_>>(), [name]);
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, applied);
     let half = applied[50].0;
     let rest: Vec<_> = applied.iter().filter(|(seq, _)| *seq > half).cloned().collect();
@@ -151,11 +151,11 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
     let store = open().await;
     let (next, _) = start_test_journal(&store).await;
     assert!(next.log_name() > name, "a fresh epoch is above the older ones");
-    let epochs = open_logs_of_earlier_runs(&store, "one", Some(&next.log_name())).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", Some(&next.log_name())).await.unwrap();
     let crashed = epochs.iter().find(|epoch| epoch.log_name() == name).unwrap();
     assert_eq!(seal_log_and_read_entries(crashed, 0).await, applied);
     next.close().await;
-    for epoch in open_logs_of_earlier_runs(&store, "one", None).await.unwrap() {
+    for epoch in open_replayable_logs(&store, "one", None).await.unwrap() {
         epoch.seal_and_return_last_segment_number().await.unwrap();
         epoch.delete_and_report_if_fully_removed().await.unwrap();
     }
@@ -177,7 +177,7 @@ async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn Log
     drop((journal, store));
 
     let store = open().await;
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     let epoch = epochs.iter().find(|epoch| epoch.log_name() == name).unwrap();
     let left = seal_log_and_read_entries(epoch, 0).await;
     assert!(left.len() < 20, "covered segments are gone: {}", left.len());
@@ -199,7 +199,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     log.close(4).await.unwrap();
     drop(log);
     assert_eq!(store.ingesters().await.unwrap().iter().filter(|name| *name == "two").count(), 1);
-    let old = LogOfEarlierRun::open(&store, id.clone()).await.unwrap();
+    let old = ReplayableLog::open(&store, id.clone()).await.unwrap();
     assert_eq!(old.seal_and_return_last_segment_number().await.unwrap(), 3);
     assert_eq!(seal_log_and_read_segments(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {

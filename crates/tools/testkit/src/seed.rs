@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 /// # Panics
 /// If the variable is not a number.
 #[expect(clippy::print_stderr, reason = "a failing test shows its seed by what it printed")]
-pub fn random_seed_for_test(test_name: &str) -> u64 {
+pub fn seed_for_test(test_name: &str) -> u64 {
     let seed = match std::env::var("FLAMELAKE_SEED") {
         Ok(text) => text.trim().parse().expect("FLAMELAKE_SEED is a number"),
         Err(_) => 1,
@@ -18,9 +18,9 @@ pub fn random_seed_for_test(test_name: &str) -> u64 {
     seed
 }
 
-/// Returns a random number generator initialised with [`random_seed_for_test`].
+/// Returns a random number generator initialised with [`seed_for_test`].
 pub fn seeded_rng(test_name: &str) -> StdRng {
-    StdRng::seed_from_u64(random_seed_for_test(test_name))
+    StdRng::seed_from_u64(seed_for_test(test_name))
 }
 
 /// Returns how many iterations a long randomised test runs: `quick_count` in `make test`, and `release_count` in `make test-release`.

@@ -31,7 +31,7 @@ use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, 
 pub use self::observations::{BaselineOrCandidateCosts, ComparisonRequestProperties, ProcessCost};
 pub use self::outcome::{ExcessiveSlowdown, SlowdownCheckOutcome};
 pub use self::result::{
-    AmbiguousRequestCostGrowth, BaselineOrCandidateTotals, Comparison, CostChangeAtEqualLoad, CostGrowthUpperBound,
+    AmbiguousRequestCostGrowth, BaselineOrCandidateTotals, Comparison, CostChangeAtEqualWork, CostGrowthUpperBound,
     CostlierFunctionWithoutRegression, EstimatedRequestCountChange, FunctionCostChange, FunctionSharesOfTotalCost,
     RegressedFunction, RegressionVerdictOnCandidate, SuspectedRegression, UntestedFunction,
 };
@@ -369,14 +369,14 @@ impl RowWriter<'_> {
             relative: (baseline > 0.0).then(|| change / baseline),
             p: test.result.p,
             p_adjusted: test.p_adjusted,
-            same_work: CostChangeAtEqualLoad { low, high, ..self.to_same_work(test.estimate) },
+            same_work: CostChangeAtEqualWork { low, high, ..self.to_same_work(test.estimate) },
         }
     }
 
-    fn to_same_work(&self, estimate: Estimate) -> CostChangeAtEqualLoad {
+    fn to_same_work(&self, estimate: Estimate) -> CostChangeAtEqualWork {
         let format = |fraction: f64| format_rate_or_amount_with_unit(fraction.abs() * self.whole, &self.unit);
         let change = round(estimate.change());
-        CostChangeAtEqualLoad {
+        CostChangeAtEqualWork {
             change,
             low: change,
             high: change,

@@ -165,7 +165,7 @@ mod tests {
             seen("wall", "P1;T1;a.py:main:10 1,0,2")
                 .starts_with("line 5: invalid Austin profile: \"1,0,2\" is not a valid measurement")
         );
-        assert!(seen("gc", "P1 1").starts_with("unknown mode \"gc\" of Austin"));
+        assert!(seen("gc", "P1 1").starts_with("unknown Austin mode \"gc\""));
         assert!(!is_recognised("# made by austin: 1\nmain 3\n") && !is_recognised("main 3\n# austin: 3\n"));
     }
 }

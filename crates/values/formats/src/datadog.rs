@@ -100,7 +100,7 @@ pub(crate) fn series(
                 && one.label("runtime") == "go"
                 && matches!(one.label(label_name::NAME), "memory" | "mutex" | "block")
             {
-                one.labels.push((label_name::DELTA_COMPUTATION_ENABLED.to_owned(), "true".to_owned()));
+                one.labels.push((label_name::VALUES_ARE_CUMULATIVE.to_owned(), "true".to_owned()));
             }
             series.push(one)?;
         }

@@ -30,7 +30,7 @@ pub(crate) fn parse_folded(text: &str, limits: DecodeLimits) -> Result<FoldedSta
         // Fractional counts are rare, so only files that have them pay for a second pass.
         None => read(text, limits, MILLION)?.ok_or_else(|| {
             FormatError::malformed(
-                "a count in the folded stacks has too many decimal places: round the counts to whole numbers",
+                "the fractional counts of the folded stacks cannot be read: round them to whole numbers",
             )
         }),
     }
@@ -276,12 +276,15 @@ mod tests {
     #[test]
     fn what_has_another_meaning_is_refused() {
         for (text, says) in [
-            ("main;work 1,300\nmain;idle 200", "line 1: \"1,300\" is not a count; write it without separators"),
+            (
+                "main;work 1,300\nmain;idle 200",
+                "line 1: \"1,300\" is not a count; write it without thousands separators",
+            ),
             (
                 "main;work 1\u{202f}300\nmain;idle 200",
-                "line 1: \"1\\u{202f}300\" is not a count; write it without separators",
+                "line 1: \"1\\u{202f}300\" is not a count; write it without thousands separators",
             ),
-            ("main;work 3\nmain;idle 1,300", "line 2: \"1,300\" is not a count; write it without separators"),
+            ("main;work 3\nmain;idle 1,300", "line 2: \"1,300\" is not a count; write it without thousands separators"),
             ("main;work 3ms\nmain;idle 2ms", "line 1: \"3ms\" is not a count; write a whole number"),
             ("main;work 3 5\nmain;idle 2 0\n", "each line ends in two counts"),
             ("main;work\nmain;idle\n", "no line ends in a count"),

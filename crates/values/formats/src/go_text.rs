@@ -110,7 +110,7 @@ pub(crate) fn series(
     let duration_nanos = if is_cumulative { 0 } else { source.duration_ns() };
     let tables = rows.finish(&ProfileHeader { time_nanos: source.from_ns, duration_nanos, ..head })?;
     let labels: &[_] = if is_cumulative {
-        &[(label_name::DELTA_COMPUTATION_ENABLED, "true")]
+        &[(label_name::VALUES_ARE_CUMULATIVE, "true")]
     } else if is_snapshot_type(&format!(":{name}")) {
         &[]
     } else {

@@ -97,7 +97,7 @@ pub(crate) fn series(
     }
     let mut declared = vec![
         (label_name::SNAPSHOT_SAMPLE_TYPES, states.as_str()),
-        (label_name::DELTA_COMPUTATION_ENABLED, if is_cumulative { "true" } else { "" }),
+        (label_name::VALUES_ARE_CUMULATIVE, if is_cumulative { "true" } else { "" }),
     ];
     declared.retain(|(_, value)| !value.is_empty());
     Ok(Some(source.series(&source.app.app, &name, &declared, ProfileContent::Pprof(message.into()))))
@@ -188,7 +188,7 @@ impl<'a> ProfileFields<'a> {
 
     fn declarations(&self, name: &str, types: Option<&SampleTypes>, source: &IngestQueryParams) -> Declarations {
         let mut is_cumulative =
-            source.app.labels.get(label_name::DELTA_COMPUTATION_ENABLED).is_some_and(|delta| delta == "true");
+            source.app.labels.get(label_name::VALUES_ARE_CUMULATIVE).is_some_and(|delta| delta == "true");
         let mut states = Vec::new();
         for kind in self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))) {
             let Some(declared) = types.and_then(|types| types.get(&*kind)) else { continue };

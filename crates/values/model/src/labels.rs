@@ -22,7 +22,7 @@ pub mod label_name {
     /// The unit of a profile's sampling period, such as `nanoseconds`.
     pub const PERIOD_UNIT: &str = "__period_unit__";
     /// `true` if the values of a pushed profile are cumulative, and `false` if they are already differences. The label is never stored.
-    pub const DELTA_COMPUTATION_ENABLED: &str = "__delta__";
+    pub const VALUES_ARE_CUMULATIVE: &str = "__delta__";
     /// `true` on profiles that arrived through OTLP.
     pub const RECEIVED_VIA_OTLP: &str = "__otel__";
     /// A label that some clients send as an ordering hint. The server accepts and removes it.

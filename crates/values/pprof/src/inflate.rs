@@ -38,7 +38,7 @@ impl Default for GzipDecompressor {
 
 impl std::fmt::Debug for GzipDecompressor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Inflater").field("used", &self.used).finish_non_exhaustive()
+        f.debug_struct("GzipDecompressor").field("used", &self.used).finish_non_exhaustive()
     }
 }
 

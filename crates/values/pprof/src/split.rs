@@ -191,7 +191,7 @@ fn merged_labels<'a>(
 const SERVER_LABELS: [&str; 11] = [
     label_name::TENANT_ID,
     label_name::HOURLY_SUM_WEIGHT,
-    label_name::DELTA_COMPUTATION_ENABLED,
+    label_name::VALUES_ARE_CUMULATIVE,
     label_name::TYPE_OF_EMPTY_PROFILES,
     label_name::ORDER_HINT,
     label_name::SERVICE_NAME_SERVER_COPY,

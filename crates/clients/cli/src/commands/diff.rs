@@ -188,7 +188,7 @@ impl Diff {
 mod tests {
     use clap::Parser;
     use flamelake_analysis::compare::{
-        BaselineOrCandidateTotals, CostChangeAtEqualLoad, FunctionCostChange, UntestedFunction,
+        BaselineOrCandidateTotals, CostChangeAtEqualWork, FunctionCostChange, UntestedFunction,
     };
 
     use super::*;
@@ -214,7 +214,7 @@ mod tests {
             relative: Some(change * 10.0),
             p: 0.0001,
             p_adjusted: 0.001,
-            same_work: CostChangeAtEqualLoad {
+            same_work: CostChangeAtEqualWork {
                 change,
                 low: change - 0.001,
                 high: change + 0.001,

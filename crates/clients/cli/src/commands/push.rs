@@ -253,7 +253,7 @@ impl PushInput {
             .to_string_lossy()
             .to_ascii_lowercase()
             .replace(['-', '_', '.'], "");
-        self.push.label(label_name::DELTA_COMPUTATION_ENABLED) == Some("false")
+        self.push.label(label_name::VALUES_ARE_CUMULATIVE) == Some("false")
             || ["deltaheap", "deltamutex", "deltablock", "deltaprof"].iter().any(|word| name.contains(word))
             || counters::is_difference(profile)
     }

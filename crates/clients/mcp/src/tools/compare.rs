@@ -1,7 +1,7 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
 use flamelake_analysis::compare::{
-    Comparison, CostChangeAtEqualLoad, FunctionCostChange, ProfileComparisonOptions, UntestedFunction,
+    Comparison, CostChangeAtEqualWork, FunctionCostChange, ProfileComparisonOptions, UntestedFunction,
 };
 use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_config::parse_duration;
@@ -163,7 +163,7 @@ fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocatio
 }
 
 fn change_row(change: &FunctionCostChange, locations: &SourceLocations) -> Row {
-    let CostChangeAtEqualLoad { low, high, .. } = change.same_work;
+    let CostChangeAtEqualWork { low, high, .. } = change.same_work;
     let interval = format!(" ({:+.1} to {:+.1})", low * 100.0, high * 100.0);
     let mut row = row(&change.function, [change.baseline, change.candidate], &change.same_work, &interval, locations);
     row.json["p"] = json!(change.p_adjusted);
@@ -177,7 +177,7 @@ fn untested_row(one: &UntestedFunction, locations: &SourceLocations) -> Row {
 fn row(
     name: &str,
     shares: [f64; 2],
-    change: &CostChangeAtEqualLoad,
+    change: &CostChangeAtEqualWork,
     interval: &str,
     locations: &SourceLocations,
 ) -> Row {

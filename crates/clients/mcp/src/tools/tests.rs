@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
 use flamelake_analysis::amount::format_rate_or_amount_with_unit;
-use flamelake_analysis::compare::{Comparison, CostChangeAtEqualLoad, FunctionCostChange};
+use flamelake_analysis::compare::{Comparison, CostChangeAtEqualWork, FunctionCostChange};
 use flamelake_analysis::overview::{
     EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, ProfileQueryLink,
     ServiceOverviewResponse, TraceReport, TraceSamplesInService,
@@ -228,10 +228,10 @@ fn comparison() -> Comparison {
         relative: None,
         p: 1e-9,
         p_adjusted: 1e-7,
-        same_work: CostChangeAtEqualLoad {
+        same_work: CostChangeAtEqualWork {
             change: candidate - baseline,
             text: "+0.400 cores".to_owned(),
-            ..CostChangeAtEqualLoad::default()
+            ..CostChangeAtEqualWork::default()
         },
     };
     let changed = vec![change("json.Marshal", 0.1, 0.5), change(BAD, 0.0, 0.01)];

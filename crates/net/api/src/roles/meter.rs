@@ -52,10 +52,10 @@ pub struct UsageMeter {
 }
 
 impl UsageMeter {
-    /// Creates empty usage counters. `tenant_generations` gives the current life of each tenant name. A tenant that was removed and created
+    /// Creates empty usage counters. `tenant_lives` gives the current life of each tenant name. A tenant that was removed and created
     /// again has a new life, and is counted separately.
-    pub fn new(tenant_generations: TenantLives) -> Self {
-        Self { lives: tenant_generations, days: Mutex::default(), stored_bytes: Mutex::default() }
+    pub fn new(tenant_lives: TenantLives) -> Self {
+        Self { lives: tenant_lives, days: Mutex::default(), stored_bytes: Mutex::default() }
     }
 
     /// Applies `update_counters` to today's counters for a tenant's service, and drops the days before yesterday.

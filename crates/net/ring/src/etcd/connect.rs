@@ -129,7 +129,10 @@ mod tests {
         assert!(error(EtcdConfig { timeout: Duration::ZERO, ..base.clone() }).contains("ring.etcd.timeout"));
         assert!(error(EtcdConfig { tls_cert_path: "x".to_owned(), ..base.clone() }).contains("tls-key-path"));
         assert!(error(EtcdConfig { password: Secret::new("x"), ..base.clone() }).contains("username"));
-        assert!(error(EtcdConfig { tls_ca_path: "no/such".to_owned(), ..base.clone() }).contains("tls-ca-path: read"));
+        assert!(
+            error(EtcdConfig { tls_ca_path: "no/such".to_owned(), ..base.clone() })
+                .contains("tls-ca-path: cannot read")
+        );
         let mixed = vec!["http://a:1".to_owned(), "https://b:1".to_owned()];
         assert!(error(EtcdConfig { endpoints: mixed, ..base }).contains("use https://"));
     }

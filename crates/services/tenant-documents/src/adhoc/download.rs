@@ -23,7 +23,7 @@ async fn file(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenants = tenancy.tenants(&headers)?;
-    let (_, file) = profiles.store.get(tenants.single_tenant_for_read(WHAT)?, &id).await?;
+    let (_, file) = profiles.store.get(tenants.require_single_tenant(WHAT)?, &id).await?;
     // An uploaded file can contain anything, so a browser must never render it as a page of this server.
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),

@@ -9,7 +9,7 @@ use flamelake_journal::file_log::InjectedLogFileFaults;
 use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
-use flamelake_journal::{FileLogStore, JournalError, JournalMetrics, LogStore, open_logs_of_earlier_runs, suite};
+use flamelake_journal::{FileLogStore, JournalError, JournalMetrics, LogStore, open_replayable_logs, suite};
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
@@ -88,7 +88,7 @@ async fn a_torn_tail_is_cut_at_every_byte() {
             }
             std::fs::write(&file, torn).unwrap();
             let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
-            let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+            let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
             let texts: Vec<_> =
                 seal_log_and_read_entries(&epochs[0], 0).await.into_iter().map(|(_, entry)| entry).collect();
             assert_eq!(
@@ -114,7 +114,7 @@ async fn a_flipped_bit_in_the_middle_is_named_and_the_rest_read() {
         broken[at] ^= 0x10;
         std::fs::write(&file, broken).unwrap();
         let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
-        let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+        let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
         let found = seal_log_and_read_segments(&epochs[0], 0).await;
         let seqs: Vec<Option<u64>> = found.iter().map(|found| found.as_ref().ok().map(|segment| segment.seq)).collect();
         assert_eq!(seqs, [Some(1), Some(2), None, Some(4), Some(5)], "bit at {at}");
@@ -145,7 +145,7 @@ async fn a_lost_file_in_the_middle_is_named() {
     assert!(files.len() >= 3, "it rotated: {files:?}");
     std::fs::remove_file(&files[1]).unwrap();
     let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     let found = seal_log_and_read_segments(&epochs[0], 0).await;
     assert_eq!(found.iter().filter(|found| found.is_err()).count(), 1);
     assert_eq!(found.last().unwrap().as_ref().unwrap().seq, 41);
@@ -174,7 +174,7 @@ async fn a_failed_sync_ends_the_epoch_and_the_next_push_begins_another() {
     journal.close().await;
     drop((journal, store));
     let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(epochs.len(), 1);
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, [(2, log_entry_from_text("a", "again"))]);
 }
@@ -196,7 +196,7 @@ async fn a_full_disk_is_said_so_and_writing_goes_on_by_itself() {
     assert_eq!(head.started_log_names().len(), 1, "in the same epoch");
     drop((journal, store));
     let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(
         seal_log_and_read_entries(&epochs[0], 0).await,
         [(2, log_entry_from_text("a", "1")), (3, log_entry_from_text("a", "2"))]
@@ -264,6 +264,6 @@ async fn a_covered_log_leaves_nothing() {
     journal.append(log_entry_from_text("a", "after")).await.unwrap();
     drop((journal, store));
     let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, [(10, log_entry_from_text("a", "after"))]);
 }

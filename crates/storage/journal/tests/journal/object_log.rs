@@ -7,8 +7,8 @@ use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
 use flamelake_journal::{
-    JournalError, JournalMetrics, LogId, LogOfEarlierRun, LogStore, ObjectLogStore, WriteAheadLogSegment,
-    open_logs_of_earlier_runs, suite,
+    JournalError, JournalMetrics, LogId, LogStore, ObjectLogStore, ReplayableLog, WriteAheadLogSegment,
+    open_replayable_logs, suite,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
@@ -57,7 +57,7 @@ async fn unclear_puts_are_resolved_without_gaps_or_repeats() {
         }
         let applied = head.applied_entries();
         assert_eq!(applied.iter().map(|(seq, _)| *seq).collect::<Vec<_>>(), [2, 3, 4, 5], "{fault:?}");
-        let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+        let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
         assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, applied, "{fault:?}");
     }
 }
@@ -69,7 +69,7 @@ async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     let store = store_on(&bucket, SystemClock::shared());
     let (journal, _) = start_test_journal(&store).await;
     journal.append(log_entry_from_text("a", "mine")).await.unwrap();
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     faults.inject_into_next_requests(StorageOperation::Create, usize::MAX, StorageFault::Conflict);
     let error = epochs[0].seal_and_return_last_segment_number().await.unwrap_err();
     let expected = format!("log/{}/{:020}", epochs[0].log_name(), 3);
@@ -89,7 +89,7 @@ async fn an_owner_that_is_sealed_fails_what_waits_and_says_so() {
     let store = store_on(&bucket, SystemClock::shared());
     let (journal, head) = start_test_journal(&store).await;
     journal.append(log_entry_from_text("a", "mine")).await.unwrap();
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(epochs[0].seal_and_return_last_segment_number().await.unwrap(), 2);
     let error = journal.append(log_entry_from_text("a", "too late")).await.unwrap_err();
     assert!(matches!(error, JournalError::Sealed { .. }), "{error}");
@@ -124,7 +124,7 @@ async fn racing_sealers_agree_with_the_owner() {
             let store = Arc::clone(&store);
             tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_micros(300 * (round + peer))).await;
-                let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+                let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
                 seal_log_and_read_entries(&epochs[0], 0).await
             })
         });
@@ -151,7 +151,7 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     // number of a deleted segment, and must be ignored.
     journal.delete_flushed_segments(4).await.unwrap();
     bucket.put(&key(3), WriteAheadLogSegment::encode_end_of_log_marker("one", id.epoch, 3)).await.unwrap();
-    let epoch = LogOfEarlierRun::open(&store, id.clone()).await.unwrap();
+    let epoch = ReplayableLog::open(&store, id.clone()).await.unwrap();
     assert_eq!(epoch.seal_and_return_last_segment_number().await.unwrap(), 7, "the void one does not count");
     let seqs: Vec<u64> = seal_log_and_read_entries(&epoch, 0).await.into_iter().map(|(seq, _)| seq).collect();
     assert_eq!(seqs, [5, 6, 7]);
@@ -193,7 +193,7 @@ async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many(
             StorageFault::Delay(ROUND_TRIP),
         );
         let clock = TokioClock::shared();
-        let epoch = LogOfEarlierRun::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
+        let epoch = ReplayableLog::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
         assert_eq!(
             futures::StreamExt::count(epoch.read_segments_after(0).await.unwrap()).await,
             0,
@@ -219,7 +219,7 @@ async fn a_broken_object_is_named() {
     let mut bytes = bucket.get(&key).await.unwrap().to_vec();
     bytes[50] ^= 1;
     bucket.put(&key, bytes.into()).await.unwrap();
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     let found = seal_log_and_read_segments(&epochs[0], 0).await;
     assert_eq!(found.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false, true]);
 }
@@ -254,10 +254,10 @@ async fn a_tombstone_outlives_its_log() {
     journal.append(log_entry_from_text("a", "x")).await.unwrap();
     journal.close().await;
     let store = store_on(&bucket, clock.to_shared_clock());
-    let epochs = open_logs_of_earlier_runs(&store, "one", None).await.unwrap();
+    let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert!(!epochs[0].delete_and_report_if_fully_removed().await.unwrap());
     assert_eq!(bucket.list("log/").await.unwrap().len(), 1, "the tombstone");
     clock.advance(KEEP + Duration::from_secs(60));
     assert!(epochs[0].delete_and_report_if_fully_removed().await.unwrap());
-    assert!(open_logs_of_earlier_runs(&store, "one", None).await.unwrap().is_empty());
+    assert!(open_replayable_logs(&store, "one", None).await.unwrap().is_empty());
 }

@@ -10,7 +10,7 @@
 //! leaves a state that the next writer of that name completes. A copy that starts after the name was released finds its source deleted.
 //!
 //! The arbiter must keep a binding that it has reported until the binding is released. If it loses bindings between steps 2 and 4, as a
-//! wiped etcd does, two writers may win. `docs/decisions.md#6-etcd-decides-where-an-object-store-overwrites` describes the consequences.
+//! wiped etcd does, two writers may win. `docs/decisions.md#6-etcd-replaces-conditional-creates-on-object-stores-that-lack-them` describes the consequences.
 
 use std::error::Error;
 use std::fmt;

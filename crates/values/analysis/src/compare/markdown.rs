@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_model::function_series::SelfOrTotalValue;
 
-use super::result::{Comparison, CostChangeAtEqualLoad, FunctionCostChange, UntestedFunction};
+use super::result::{Comparison, CostChangeAtEqualWork, FunctionCostChange, UntestedFunction};
 use crate::amount::format_count_with_noun;
 use crate::finding::ReleaseVerdict;
 use crate::markup::{format_code, format_text, format_words};
@@ -29,7 +29,7 @@ impl Comparison {
         out.push_str(&self.write_footer(format_text));
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
-            for UntestedFunction { function, reason, same_work: CostChangeAtEqualLoad { before, after, .. }, .. } in
+            for UntestedFunction { function, reason, same_work: CostChangeAtEqualWork { before, after, .. }, .. } in
                 &self.unjudged
             {
                 let name = format_code(function);
@@ -114,7 +114,7 @@ mod tests {
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
     pub(in super::super) fn example() -> Comparison {
-        let same_work = |before: f64, after: f64| CostChangeAtEqualLoad {
+        let same_work = |before: f64, after: f64| CostChangeAtEqualWork {
             change: after - before,
             low: after - before - 0.001,
             high: after - before + 0.001,

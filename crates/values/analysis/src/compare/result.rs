@@ -51,7 +51,7 @@ pub struct RegressionVerdictOnCandidate {
 /// How the cost of a function changed for the same work, that is, after correcting for more or fewer requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SameWork")]
-pub struct CostChangeAtEqualLoad {
+pub struct CostChangeAtEqualWork {
     /// The change as a fraction of the baseline's total.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many
@@ -96,7 +96,7 @@ pub struct FunctionCostChange {
     /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
     /// The change of the function's cost after correcting for more or fewer requests. The statistical test applies to this change.
-    pub same_work: CostChangeAtEqualLoad,
+    pub same_work: CostChangeAtEqualWork,
 }
 
 /// A function that could not be tested because there are too few profiles.
@@ -111,7 +111,7 @@ pub struct UntestedFunction {
     /// A sentence that explains why the function was not tested.
     pub reason: String,
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: CostChangeAtEqualLoad,
+    pub same_work: CostChangeAtEqualWork,
 }
 
 /// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
@@ -125,7 +125,7 @@ pub struct FunctionSharesOfTotalCost {
     /// The share of the function's cost including callees, in the baseline and in the candidate.
     pub total: [f64; 2],
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: CostChangeAtEqualLoad,
+    pub same_work: CostChangeAtEqualWork,
 }
 
 /// A function whose cost grew, and whose growth counts as a regression.

@@ -7,7 +7,7 @@ use flamelake_model::function_series::SelfOrTotalValue;
 
 use super::outcome::ExcessiveSlowdown;
 use super::result::{
-    BaselineOrCandidateTotals, Comparison, CostChangeAtEqualLoad, EstimatedRequestCountChange, RegressedFunction,
+    BaselineOrCandidateTotals, Comparison, CostChangeAtEqualWork, EstimatedRequestCountChange, RegressedFunction,
     RegressionVerdictOnCandidate, SuspectedRegression,
 };
 use crate::finding::ReleaseVerdict;
@@ -32,7 +32,7 @@ const PROFILES_FACTOR_MAX: f64 = 100.0;
 /// The summary does not mention relative changes of traffic or cost that are below this fraction.
 pub(super) const WORK_NOTED: f64 = 0.05;
 
-impl CostChangeAtEqualLoad {
+impl CostChangeAtEqualWork {
     /// Formats the change of a function's cost relative to that function's cost in the baseline: `+30 %`, `new` or `gone`.
     pub fn format_relative_change(&self) -> String {
         match self.relative {
@@ -280,7 +280,7 @@ impl Comparison {
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
             _ => format!("{side} costs {} more", format_percent(change)),
         };
-        let describe = |(name, change): &(&str, &CostChangeAtEqualLoad)| {
+        let describe = |(name, change): &(&str, &CostChangeAtEqualWork)| {
             format!(
                 "{} {} ({}{})",
                 quote(name),
@@ -302,8 +302,8 @@ impl Comparison {
 
     /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that
     /// changed, including those that are not returned.
-    fn choose_named(&self, change: f64) -> (Vec<(&str, &CostChangeAtEqualLoad)>, usize) {
-        let mut all: Vec<(&str, &CostChangeAtEqualLoad)> = match self.tested {
+    fn choose_named(&self, change: f64) -> (Vec<(&str, &CostChangeAtEqualWork)>, usize) {
+        let mut all: Vec<(&str, &CostChangeAtEqualWork)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
             _ => self.changed.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
         };
@@ -316,7 +316,7 @@ impl Comparison {
         if let (SelfOrTotalValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
             // All callers of a slower function grow by the same amount. The function itself is the one with the largest
             // relative growth.
-            let proportion = |one: &CostChangeAtEqualLoad| one.relative.map_or(f64::INFINITY, f64::abs);
+            let proportion = |one: &CostChangeAtEqualWork| one.relative.map_or(f64::INFINITY, f64::abs);
             all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
             all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));
             all.truncate(1);

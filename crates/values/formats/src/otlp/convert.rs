@@ -115,7 +115,7 @@ fn service_name(resource: &[Label<'_>]) -> String {
 fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) -> Vec<(String, String)> {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let mut labels = vec![
-        pair(label_name::DELTA_COMPUTATION_ENABLED, &is_cumulative.to_string()),
+        pair(label_name::VALUES_ARE_CUMULATIVE, &is_cumulative.to_string()),
         pair(label_name::RECEIVED_VIA_OTLP, "true"),
         pair(label_name::NAME, name),
     ];

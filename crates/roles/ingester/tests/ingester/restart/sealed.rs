@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterAdminApi as _;
-use flamelake_journal::open_logs_of_earlier_runs;
+use flamelake_journal::open_replayable_logs;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
@@ -19,7 +19,7 @@ use crate::restart::process::{Process, logs, logs_by};
 
 async fn seal_from_outside(bucket: &Bucket) {
     let store = logs(bucket);
-    for epoch in open_logs_of_earlier_runs(&store, "one", None).await.unwrap() {
+    for epoch in open_replayable_logs(&store, "one", None).await.unwrap() {
         epoch.seal_and_return_last_segment_number().await.unwrap();
     }
 }
