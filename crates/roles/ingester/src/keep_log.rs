@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogSegmentConfirmedTooLate, LogStore, ReplayableLog,
+    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogSegmentConfirmedTooLate, LogStore, StoredLogReader,
     open_replayable_logs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
@@ -133,7 +133,7 @@ impl LogKeeper {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
-        let epoch = ReplayableLog::open(&self.logs, id).await?;
+        let epoch = StoredLogReader::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
         if let Some(late) = journal.segment_confirmed_too_late() {
             self.restore_late_ids(&epoch, &late).await?;
@@ -148,7 +148,7 @@ impl LogKeeper {
     /// other ingester may already have deleted the segment.
     async fn restore_late_ids(
         &self,
-        epoch: &ReplayableLog,
+        epoch: &StoredLogReader,
         late: &LogSegmentConfirmedTooLate,
     ) -> Result<(), IngesterError> {
         let log = epoch.log_name();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit, UnflushedLogMarker};
-use flamelake_journal::{JournalError, LogId, LogStore, ReplayableLog, WriteAheadLogSegment, open_replayable_logs};
+use flamelake_journal::{JournalError, LogId, LogStore, StoredLogReader, WriteAheadLogSegment, open_replayable_logs};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
@@ -77,13 +77,13 @@ pub(crate) async fn recover(
     logs: &Arc<dyn LogStore>,
     ingester: &str,
     owner: LogOwner,
-) -> Result<Vec<ReplayableLog>, IngesterError> {
+) -> Result<Vec<StoredLogReader>, IngesterError> {
     let started = shared.clock.monotonic();
     let epochs = open_replayable_logs(logs, ingester, None).await?;
     if !epochs.is_empty() {
         shared.catalog.record_write_ahead_log_exists();
     }
-    let mut existing_logs: BTreeSet<String> = epochs.iter().map(ReplayableLog::log_name).collect();
+    let mut existing_logs: BTreeSet<String> = epochs.iter().map(StoredLogReader::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);
     restore_tenants(shared, ingester, &epochs, &existing_logs, owner).await?;
     let mut rows = 0;
@@ -105,7 +105,7 @@ pub(crate) async fn recover(
 /// Damaged parts are reported and skipped, and the rest is still replayed.
 pub(crate) async fn replay(
     shared: &Arc<IngesterState>,
-    epoch: &ReplayableLog,
+    epoch: &StoredLogReader,
     after: u64,
 ) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
@@ -330,7 +330,7 @@ async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<V
 async fn restore_tenants(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[ReplayableLog],
+    epochs: &[StoredLogReader],
     existing_logs: &BTreeSet<String>,
     owner: LogOwner,
 ) -> Result<(), IngesterError> {
@@ -376,7 +376,7 @@ async fn drop_watermarks(
 async fn restore_tenant(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[ReplayableLog],
+    epochs: &[StoredLogReader],
     existing_logs: &BTreeSet<String>,
     owner: LogOwner,
     tenant: TenantId,
@@ -430,7 +430,7 @@ fn note_marks(
 async fn adopt_unlisted_blocks(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[ReplayableLog],
+    epochs: &[StoredLogReader],
     tenant: &TenantId,
     state: &Arc<CatalogState>,
 ) -> Result<Option<Arc<CatalogState>>, IngesterError> {
@@ -461,7 +461,7 @@ async fn adopt_unlisted_blocks(
 /// checking closes a log permanently, and other ingesters may still be writing theirs.
 async fn are_segments_deleted(
     ingester: &str,
-    epochs: &[ReplayableLog],
+    epochs: &[StoredLogReader],
     block: &BlockMeta,
 ) -> Result<bool, IngesterError> {
     for range in &block.log_ranges {
@@ -489,7 +489,7 @@ pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Re
 
 /// Permanently closes (seals) a write-ahead log, and returns its first remaining segment with rows. Returns 0 if damage comes first,
 /// because the damaged part may hold rows.
-async fn first_segment_with_rows(epoch: &ReplayableLog) -> Result<Option<u64>, IngesterError> {
+async fn first_segment_with_rows(epoch: &StoredLogReader) -> Result<Option<u64>, IngesterError> {
     epoch.seal_and_return_last_segment_number().await?;
     let mut segments = epoch.read_segments_after(0).await?;
     while let Some(segment) = segments.next().await {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
-use flamelake_journal::{JournalConfig, LogId, ReplayableLog};
+use flamelake_journal::{JournalConfig, LogId, StoredLogReader};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
@@ -94,7 +94,7 @@ impl Ingester {
         // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
         let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
         for id in written.filter_map(|log| LogId::parse(&log)) {
-            self.shared.add_old_logs(vec![ReplayableLog::open(&self.deps.logs, id).await?]);
+            self.shared.add_old_logs(vec![StoredLogReader::open(&self.deps.logs, id).await?]);
         }
         if let Some(log) = delete_covered(&self.shared).await.into_iter().next() {
             return Err(IngesterError::LogNotDeleted { log });

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_catalog::CatalogStore;
 use flamelake_debuginfo::Symboliser;
-use flamelake_journal::{Journal, ReplayableLog};
+use flamelake_journal::{Journal, StoredLogReader};
 use flamelake_model::{ProfileId, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::SharedQueryResultCache;
@@ -58,7 +58,7 @@ pub(crate) struct IngesterState {
     pub(crate) tasks: BackgroundTasks,
     /// The write-ahead logs that accept no more writes, of this ingester and of the ingesters that it has recovered. Their rows are in
     /// blocks or in this ingester's memory.
-    old_logs: Mutex<Vec<Arc<ReplayableLog>>>,
+    old_logs: Mutex<Vec<Arc<StoredLogReader>>>,
     /// Notified when some write-ahead logs may be ready for deletion, because all their rows are in blocks.
     pub(crate) cleanup_requested: Notify,
     /// Held while logs are being deleted.
@@ -152,7 +152,7 @@ impl IngesterState {
     }
 
     /// Adds sealed logs, which are deleted once all their rows are in blocks.
-    pub(crate) fn add_old_logs(&self, epochs: Vec<ReplayableLog>) {
+    pub(crate) fn add_old_logs(&self, epochs: Vec<StoredLogReader>) {
         let mut known = self.old_logs.lock();
         for epoch in epochs {
             if known.iter().all(|other| other.id() != epoch.id()) {
@@ -162,7 +162,7 @@ impl IngesterState {
         self.cleanup_requested.notify_one();
     }
 
-    pub(crate) fn old_logs(&self) -> Vec<Arc<ReplayableLog>> {
+    pub(crate) fn old_logs(&self) -> Vec<Arc<StoredLogReader>> {
         self.old_logs.lock().clone()
     }
 

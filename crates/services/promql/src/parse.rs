@@ -349,11 +349,15 @@ impl<'a> Parser<'a> {
         let most = function.parameters.len();
         let most = if function.repeats_last { usize::MAX } else { most };
         if !(least..=most).contains(&arguments.len()) {
-            let what = format!(
-                "expected {}{least} argument(s) in call to {name:?}, got {}",
-                if least == most { "" } else { "at least " },
-                arguments.len()
-            );
+            let count = arguments.len();
+            let expected = if least == most {
+                least.to_string()
+            } else if count < least {
+                format!("at least {least}")
+            } else {
+                format!("at most {most}")
+            };
+            let what = format!("expected {expected} argument(s) in call to {name:?}, got {count}");
             return Err(self.error(at, &what));
         }
         let kinds =

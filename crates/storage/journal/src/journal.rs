@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
 use crate::segment::BODY_BYTES_MAX;
-use crate::{JournalConfig, JournalEntry, JournalError, ReplayableLog};
+use crate::{JournalConfig, JournalEntry, JournalError, StoredLogReader};
 use uncovered::UncoveredBytes;
 
 /// Queued bytes are counted in semaphore permits of this size.
@@ -280,7 +280,7 @@ impl Journal {
         // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
         // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {
-            ReplayableLog::open(&self.shared.store, id.clone()).await?.delete_and_report_if_fully_removed().await?;
+            StoredLogReader::open(&self.shared.store, id.clone()).await?.delete_and_report_if_fully_removed().await?;
             tracing::info!(
                 log = log_name,
                 last,

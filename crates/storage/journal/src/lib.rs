@@ -7,7 +7,7 @@
 //! - [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
 //!   `test-suite`) checks both.
 //! - [`Journal`] appends to the current log, and groups concurrent pushes into one write.
-//! - [`ReplayableLog`] replays the log of an earlier run.
+//! - [`StoredLogReader`] replays the log of an earlier run.
 //!
 //! The crate knows nothing about the ingester's memory, blocks or catalogs, and treats profiles as opaque bytes. It delivers durable
 //! entries through [`DurableEntrySink`]. It learns which segments are stored in blocks through [`Journal::delete_flushed_segments`].
@@ -34,6 +34,6 @@ pub use journal::{DurableEntrySink, InMemoryEntryAttachment, Journal, LogSegment
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;
-pub use old_epoch::{ReplayableLog, SegmentStream, open_replayable_logs};
+pub use old_epoch::{SegmentStream, StoredLogReader, open_replayable_logs};
 pub use open::{log_folder, open_log_store};
 pub use segment::{JournalEntry, LogSegmentDecodeError, WriteAheadLogSegment};

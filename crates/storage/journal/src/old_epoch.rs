@@ -11,16 +11,16 @@ use flamelake_runtime::clock::SharedClock;
 
 /// A stored write-ahead log that is opened for reading, usually that of an earlier run of an ingester. After
 /// [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number), no process can append to it.
-pub struct ReplayableLog {
+pub struct StoredLogReader {
     id: LogId,
     log: Box<dyn ReplayableLog>,
     clock: SharedClock,
     metrics: JournalMetrics,
 }
 
-impl std::fmt::Debug for ReplayableLog {
+impl std::fmt::Debug for StoredLogReader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "ReplayableLog({})", self.id.name())
+        write!(f, "StoredLogReader({})", self.id.name())
     }
 }
 
@@ -30,18 +30,18 @@ pub async fn open_replayable_logs(
     store: &Arc<dyn LogStore>,
     ingester_name: &str,
     excluded_log_name: Option<&str>,
-) -> Result<Vec<ReplayableLog>, JournalError> {
+) -> Result<Vec<StoredLogReader>, JournalError> {
     let mut found = Vec::new();
     for epoch in store.epochs(ingester_name).await? {
         let id = LogId { ingester: ingester_name.to_owned(), epoch };
         if excluded_log_name != Some(id.name().as_str()) {
-            found.push(ReplayableLog::open(store, id).await?);
+            found.push(StoredLogReader::open(store, id).await?);
         }
     }
     Ok(found)
 }
 
-impl ReplayableLog {
+impl StoredLogReader {
     /// Opens the write-ahead log with this id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
         let log = store.open_old(&id).await?;

@@ -13,7 +13,7 @@ use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
     DurableEntrySink, InMemoryEntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
-    ReplayableLog, WriteAheadLogSegment, open_replayable_logs,
+    StoredLogReader, WriteAheadLogSegment, open_replayable_logs,
 };
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
@@ -83,7 +83,7 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
 
 /// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
 pub async fn seal_log_and_read_segments(
-    epoch: &ReplayableLog,
+    epoch: &StoredLogReader,
     after_segment_number: u64,
 ) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
     epoch.seal_and_return_last_segment_number().await.unwrap();
@@ -91,7 +91,7 @@ pub async fn seal_log_and_read_segments(
 }
 
 /// Like [`seal_log_and_read_segments`], flattened to `(seq, entry)`. Panics on damage.
-pub async fn seal_log_and_read_entries(epoch: &ReplayableLog, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
+pub async fn seal_log_and_read_entries(epoch: &StoredLogReader, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
     let segments = seal_log_and_read_segments(epoch, after_segment_number).await;
     let entries = |segment: Result<WriteAheadLogSegment, JournalError>| {
         let segment = segment.unwrap();
@@ -123,7 +123,7 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
 
     let store = open().await;
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
-    assert_eq!(epochs.iter().map(ReplayableLog::log_name).collect::<Vec<_>>(), [name]);
+    assert_eq!(epochs.iter().map(StoredLogReader::log_name).collect::<Vec<_>>(), [name]);
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, applied);
     let half = applied[50].0;
     let rest: Vec<_> = applied.iter().filter(|(seq, _)| *seq > half).cloned().collect();
@@ -199,7 +199,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     log.close(4).await.unwrap();
     drop(log);
     assert_eq!(store.ingesters().await.unwrap().iter().filter(|name| *name == "two").count(), 1);
-    let old = ReplayableLog::open(&store, id.clone()).await.unwrap();
+    let old = StoredLogReader::open(&store, id.clone()).await.unwrap();
     assert_eq!(old.seal_and_return_last_segment_number().await.unwrap(), 3);
     assert_eq!(seal_log_and_read_segments(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {

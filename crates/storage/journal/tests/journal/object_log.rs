@@ -7,7 +7,7 @@ use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
 use flamelake_journal::{
-    JournalError, JournalMetrics, LogId, LogStore, ObjectLogStore, ReplayableLog, WriteAheadLogSegment,
+    JournalError, JournalMetrics, LogId, LogStore, ObjectLogStore, StoredLogReader, WriteAheadLogSegment,
     open_replayable_logs, suite,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -151,7 +151,7 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     // number of a deleted segment, and must be ignored.
     journal.delete_flushed_segments(4).await.unwrap();
     bucket.put(&key(3), WriteAheadLogSegment::encode_end_of_log_marker("one", id.epoch, 3)).await.unwrap();
-    let epoch = ReplayableLog::open(&store, id.clone()).await.unwrap();
+    let epoch = StoredLogReader::open(&store, id.clone()).await.unwrap();
     assert_eq!(epoch.seal_and_return_last_segment_number().await.unwrap(), 7, "the void one does not count");
     let seqs: Vec<u64> = seal_log_and_read_entries(&epoch, 0).await.into_iter().map(|(seq, _)| seq).collect();
     assert_eq!(seqs, [5, 6, 7]);
@@ -193,7 +193,7 @@ async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many(
             StorageFault::Delay(ROUND_TRIP),
         );
         let clock = TokioClock::shared();
-        let epoch = ReplayableLog::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
+        let epoch = StoredLogReader::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
         assert_eq!(
             futures::StreamExt::count(epoch.read_segments_after(0).await.unwrap()).await,
             0,
