@@ -51,7 +51,7 @@ fn a_gate_has_three_outcomes() {
         ("old slower --fail-over 50% --output json", 0, &["\"regressions\": ["]),
         ("old/0.folded once", 4, &["chance was not ruled out"]),
         ("old empty", 2, &["empty has no profiles"]),
-        ("old missing", 1, &["read the candidate from missing"]),
+        ("old missing", 1, &["the profiles of the candidate build from missing"]),
         ("old moved --focus nothing", 1, &["old has no samples"]),
     ] {
         let output = Command::new(BINARY).arg("gate").args(words.split(' ')).current_dir(folder.path()).output();
