@@ -37,7 +37,7 @@ dev: tools page ## Like `run`, but compile incrementally and without optimisatio
 	$(RAISE_OPEN_FILES) exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the server and command line.
-	@[ -x $(FLAMELAKE) ] || echo "Compiling the optimised server. The first build takes about 14 minutes on two free cores; later ones compile only what has changed."
+	@[ -x $(FLAMELAKE) ] || echo "Compiling the optimised server. The first build takes 15 to 25 minutes on two free cores; later ones compile only what has changed."
 	cargo build $(CARGO_FLAGS) -p flamelake
 
 build: server ## Build these and the tools of benchmarks and simulation.

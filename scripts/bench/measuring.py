@@ -21,7 +21,7 @@ SERVER = pathlib.Path(os.environ.get("FLAMELAKE_BIN", BUILT / "flamelake"))
 LOADGEN = pathlib.Path(os.environ.get("FLAMELAKE_LOADGEN", BUILT / "flamelake-loadgen"))
 TENANT = "load"
 HEADERS = {"X-Scope-OrgID": TENANT}
-# The flush of a thousand services can take minutes on a busy machine.
+# A flush or a first query of a thousand services can take minutes on a busy machine.
 TIMEOUT_SECONDS = 600
 # The load has its own timestamps, and arrives much faster than in real time.
 NO_LIMITS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0", "--validation.reject-newer-than=0", "--querier.max-query-lookback=0",
@@ -153,9 +153,9 @@ def request_ms(server: Server, path: str, request: dict[str, Any]) -> tuple[floa
     """The CPU time of a query, and its answer. Readings get the request as parameters, and other routes as JSON."""
     began = cpu_ms(server)
     if path == "/api/v1/readings":
-        status, text = exercised.ask(f"{server.url}{path}?{urllib.parse.urlencode(request, doseq=True)}", headers=HEADERS)
+        status, text = exercised.ask(f"{server.url}{path}?{urllib.parse.urlencode(request, doseq=True)}", headers=HEADERS, timeout_seconds=TIMEOUT_SECONDS)
     else:
-        status, text = exercised.ask(server.url + path, "POST", json.dumps(request).encode(), {**HEADERS, "Content-Type": "application/json"})
+        status, text = exercised.ask(server.url + path, "POST", json.dumps(request).encode(), {**HEADERS, "Content-Type": "application/json"}, TIMEOUT_SECONDS)
     assert status == 200, text[:500]
     return cpu_ms(server) - began, json.loads(text)
 

@@ -43,4 +43,5 @@ export SDKROOT="$folder"
 export MACOSX_DEPLOYMENT_TARGET=11.0
 
 [ $# -gt 0 ] || set -- -p flamelake
-cargo check --locked --target "$target" --target-dir "$folder/target" "$@"
+# Zig lacks a header of Apple's SDK that jemalloc includes. The crates that do not depend on jemalloc are checked all the same.
+cargo check --keep-going --locked --target "$target" --target-dir "$folder/target" "$@"
