@@ -216,12 +216,12 @@ fn what_is_shown_can_be_given_again() {
 fn keys_document_themselves() {
     let help = crate::render_config_help(&Oven::keys(), 80);
     assert!(help.starts_with(
-        "Oven\n  Bakes things.\n  --oven.bake-time duration (default 1h30m)\n        How long to bake. 0 = no limit.\n"
+        "Oven\n  An example section with one key of each common type.\n  --oven.bake-time duration (default 1h30m)\n        How long to bake. 0 = no limit.\n"
     ), "{help}");
     let page = crate::render_config_reference_markdown(&Oven::keys());
-    assert!(page.contains("| `oven.room` | size | `64MiB` | How much fits in. Also `room`. |"), "{page}");
+    assert!(page.contains("| `oven.room` | size | `64MiB` | The capacity of the oven. Also `room`. |"), "{page}");
     assert!(page.contains(
-        "| `oven.door-code` | secret |  | Opens the door. Or `oven.door-code-file`: a file that holds it. |"
+        "| `oven.door-code` | secret |  | The secret code that opens the door. Or `oven.door-code-file`: a file that holds it. |"
     ));
 }
 

@@ -193,7 +193,7 @@ async fn a_tenant_that_the_storage_has_lost_stays_in_the_backup() -> anyhow::Res
     server.stop().await?;
     run("backup", &storage, &backup).await?;
     fs::remove_dir_all(server.data_folder().join("tenants/lost"))?;
-    ensure!(run("backup", &storage, &backup).await?.contains("its backup stays"));
+    ensure!(run("backup", &storage, &backup).await?.contains("its last backup is kept"));
     run("backup kept", &storage, &backup).await?;
     let other = Server::start(options()).await?;
     push(&other, "kept", "shop", 6).await?;

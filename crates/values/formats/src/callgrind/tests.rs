@@ -61,7 +61,7 @@ fn damage_is_reported() {
         ("events: A\nfn=f\n0 1 2\n0 1\n", "line 3: the line has more costs than the `events:` line declares"),
         ("events: A\nfn=(4)\n0 1\n", "line 2: the function id (4) is used before a line defines its name"),
         ("events: A\n0 1\nfn=f\n", "line 2: costs appear before the first `fn=` line"),
-        (&format!("events:{many}\nfn=f\n"), "more than 64 events"),
+        (&format!("events:{many}\nfn=f\n"), "more than the limit of 64 event types: record fewer event types"),
     ] {
         assert!(render_file(text).ends_with(says), "{}", render_file(text));
     }

@@ -140,7 +140,7 @@ fn what_is_no_profile_is_called_by_its_name() {
         (&zstd::bulk::compress(b"v 10400 3\nX ./shop\n", 1).unwrap(), "send the stacks as inuse_space"),
         (
             b"desc: (none)\ncmd: ./shop\ntime_unit: i\n#-----------\nsnapshot=0\n",
-            "massif; run massif with --xtree-memory",
+            "massif file; run massif with --xtree-memory",
         ),
         (b"desc: I1 cache: 32768 B\ncmd: ./shop\nevents: Ir I1mr\nfl=a.c\nfn=main\n1 2 1\n", "cachegrind"),
         (b"cmd: ./shop\r\nevents: Ir\r\nfl=a.c\r\nfn=main\r\n1 2\r\n", "--tool=callgrind"),

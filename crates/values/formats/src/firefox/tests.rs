@@ -77,10 +77,10 @@ fn an_address_keeps_its_library_and_build_id() {
 #[test]
 fn broken_tables_are_refused() {
     for (from, to, says) in [
-        (r#""prefix":[null,0]"#, r#""prefix":[1,0]"#, "in its stackTable"),
-        ("[1,0,1]", "[9]", "row 9 in its stackTable"),
-        (r#""func":[0,1]"#, r#""func":[0]"#, "row 1 in its frameTable"),
-        (r#""name":[0,1]"#, r#""name":[0,7]"#, "row 7 in its stringArray"),
+        (r#""prefix":[null,0]"#, r#""prefix":[1,0]"#, "of stackTable is missing or invalid"),
+        ("[1,0,1]", "[9]", "row 9 of stackTable is missing or invalid"),
+        (r#""func":[0,1]"#, r#""func":[0]"#, "row 1 of frameTable is missing or invalid"),
+        (r#""name":[0,1]"#, r#""name":[0,7]"#, "row 7 of stringArray is missing or invalid"),
         (r#""weight":null"#, r#""weightType":"horses""#, "is not samples, tracing-ms or bytes"),
     ] {
         assert!(render_file(file(SAMPLES).replace(from, to)).ends_with(says), "{to}");

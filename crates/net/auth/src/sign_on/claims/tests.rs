@@ -44,7 +44,11 @@ fn each_cause_has_its_own_explanation() {
         ("groups", json!({"groups": []}), "the claim groups is empty"),
         ("groups", json!({"groups": [{"name": "team-a"}]}), "neither a string nor a list of strings"),
         ("groups", json!({"groups": ["/team-a"]}), "names the group /team-a, but auth.tokens-file names it team-a"),
-        ("groups", json!({"groups": ["/sales/admins"]}), "if they are the same group, write group:/sales/admins in that file"),
+        (
+            "groups",
+            json!({"groups": ["/sales/admins"]}),
+            "if they are the same group, write group:/sales/admins in that file",
+        ),
         ("groups", json!({"groups": ["CORP\\Team B"]}), "write group:CORP\\Team%20B in that file"),
         ("groups", json!({"groups": ["choir", "a\nb"]}), "the claim groups contains choir, ab"),
         ("groups", json!({"groups": vec!["x"; 25]}), "x, x and 5 more"),
