@@ -173,7 +173,7 @@ async fn damage_stops_neither_the_bill_nor_a_removal() -> anyhow::Result<()> {
         std::fs::write(&file, vec![0; std::fs::read(&file)?.len()])?;
     }
     server.launch().await?;
-    root.expect_refusal("admin usage", "count b")?;
+    root.expect_refusal("admin usage", "count the profiles of tenant b")?;
     for _ in 0..2 {
         let bill = root.admin("usage --quick")?;
         let rows = ["a", "b", "c"].map(|tenant| find(&bill, "tenant", tenant));
