@@ -9,11 +9,11 @@ export interface components {
             active: number;
             /**
              * Format: uint
-             * @description If it is 0, there is no limit, and counting stops at 2,000,000.
+             * @description The configured limit for the number in `active`. 0 means no limit, in which case the server stops counting at 2,000,000.
              */
             limit: number;
         };
-        /** @description A change of tenants or tokens. A damaged one has only its version, and the damage as its `action`. */
+        /** @description An entry in the history of changes to tenants and tokens. If the stored entry is damaged, only `version` is set, and `action` describes the damage. */
         AdminChange: {
             action: string;
             /** Format: int64 */
@@ -25,19 +25,19 @@ export interface components {
         AdminParameters: {
             /**
              * Format: uint64
-             * @description Only the changes below this version.
+             * @description Lists only older entries in the history of changes to tenants and tokens: those whose `version` is below this number.
              */
             before?: number | null;
-            /** @description `day`, `service`, or both with a comma. */
+            /** @description How usage is grouped: `day`, `service`, or both separated by a comma. */
             by?: string;
-            /** @description How long from now a removal can be undone: `7d` by default. Without it, or with the same value again, a pending removal keeps its time. */
+            /** @description How long the removal of a tenant can still be undone, counted from now. Default: `7d`. If a removal is already pending, its deadline stays the same when you omit this parameter or repeat its value. */
             grace?: string | null;
-            /** @description `2026-12`, `this` or `last`. */
+            /** @description The month of the usage report: `2026-12`, `this` or `last`. */
             month?: string;
-            /** @description Only this tenant. */
+            /** @description Limits the result to this tenant. */
             tenant?: string | null;
         };
-        /** @description A cost within a selection. */
+        /** @description The cost of one part of the selected profiles, such as a function, a package or a source line. */
         Amount: {
             /**
              * Format: double
@@ -53,24 +53,24 @@ export interface components {
             share: number;
             /**
              * Format: int64
-             * @description The exact sum of the stored values.
+             * @description The exact sum of the sample values, as they are stored in the profiles.
              */
             sum: number;
-            /** @description `value` for people. */
+            /** @description `value` formatted for display. */
             text: string;
             /**
              * Format: double
-             * @description The rate, average or sum, in the `value_unit` of the total.
+             * @description The rate, average or sum. Its unit is the `value_unit` of the response's `total`.
              */
             value: number;
         };
         /** @description The cost of the addresses without names in one program or library. */
         BinaryRow: {
-            /** @description The name of the file. */
+            /** @description The file name of the program or library. */
             binary: string;
-            /** @description The command that gives them names, for a POSIX shell in the folder of the file. */
+            /** @description The command that uploads the binary's debug information. It is meant for a POSIX shell in the folder of the file. */
             command: string;
-            /** @description The sum of the own costs of its addresses. */
+            /** @description The sum of the self costs of the binary's addresses that have no function name. */
             self: components["schemas"]["Amount"];
         };
         /** @description One line in a tree of callers or callees. */
@@ -82,95 +82,95 @@ export interface components {
             depth: number;
             /** @description The name of the function. */
             function: string;
-            /** @description If true, the row is not a function but the sum of the siblings that were cut. */
+            /** @description If true, the row is not a function. It is the sum of the rows below the same parent that were left out because of the row limit. */
             other?: boolean;
-            /** @description Among callees, the cost of this function itself. Among callers, the requested function's own cost on this path. */
+            /** @description In a list of callees, the self cost of this row's function. In a list of callers, the self cost of the requested function when it is called through this path. */
             self: components["schemas"]["Amount"];
             /** @description The cost of all stacks that take this path. */
             total: components["schemas"]["Amount"];
         };
-        /** @description A function of the service's own code that causes waste. */
+        /** @description A function in the service's own code, as opposed to libraries, that causes wasted CPU time. */
         Caller: {
             /** @description The name of the function. */
             function: string;
             /**
              * Format: double
-             * @description Its part of the waste, from 0 to 1.
+             * @description The function's share of the waste, from 0 to 1.
              */
             share: number;
         };
-        /** @description What tenants push at present. */
+        /** @description The numbers of services, series and label values that tenants are currently pushing. */
         Cardinality: {
             /**
              * Format: uint
-             * @description How many distributors did not answer, so that their part is missing.
+             * @description The number of distributors that did not respond. Their counts are missing from the result.
              */
             distributors_missing?: number;
             /**
              * Format: uint
-             * @description Series that have only empty profiles.
+             * @description The number of series whose profiles have no samples, such as those of idle processes.
              */
             empty_series: number;
-            /** @description The first 256 names of labels, most values first. */
+            /** @description Up to 256 label names, those with the most values first. */
             labels: components["schemas"]["LabelCount"][];
             series: components["schemas"]["ActiveCount"];
             services: components["schemas"]["ActiveCount"];
             /**
              * Format: uint
-             * @description Further series that differ only by labels of threads and details, such as `thread.id`.
+             * @description The number of additional series that differ from another series only in per-thread or similar labels, such as `thread.id`.
              */
             thread_series: number;
         };
-        /** @description The largest growth that the noise allows, in fractions of the baseline's total. */
+        /** @description An upper bound on how much the cost may have grown, given the noise in the profiles. All values are fractions of the baseline's total cost. */
         Ceiling: {
             /**
              * Format: double
-             * @description The measured change of what may have grown most: of the total under the same load, and otherwise of a function.
+             * @description The measured change in cost. If the baseline and the candidate are known to have had the same load, it is the change of the total cost. Otherwise it is the change of the function that may have grown most.
              */
             change: number;
             /**
              * Format: double
-             * @description Its upper bound at the comparison's confidence.
+             * @description The upper end of the confidence interval of `change`, at the confidence level of the comparison.
              */
             high: number;
             /**
              * Format: double
-             * @description The part of the distance between both that more profiles would not reduce.
+             * @description The part of the uncertainty `high - change` that would remain even with many more profiles.
              */
             lasting: number;
         };
-        /** @description A function whose cost changed for the same work. Shares are fractions of their own side's total. */
+        /** @description A function whose cost changed, after correcting for more or fewer requests. A share is the function's cost divided by the total cost of the baseline or of the candidate. */
         Change: {
             /**
              * Format: double
-             * @description Share before.
+             * @description The function's share of the baseline's total.
              */
             baseline: number;
             /**
              * Format: double
-             * @description Share after.
+             * @description The function's share of the candidate's total.
              */
             candidate: number;
             /**
              * Format: double
-             * @description `candidate` minus `baseline`.
+             * @description The change of the function's share: `candidate` minus `baseline`.
              */
             change: number;
             /**
              * Format: double
-             * @description Upper bound of that interval.
+             * @description Upper bound of the confidence interval of `change`.
              */
             change_high: number;
             /**
              * Format: double
-             * @description Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
+             * @description Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many functions at once.
              */
             change_low: number;
             /** @description Name of the function. */
             function: string;
             /**
              * Format: double
-             * @description The probability that chance alone causes a change for the same work that is at least this large.
+             * @description The p-value of the change in `same_work`: the probability that chance alone causes a change at least this large.
              */
             p: number;
             /**
@@ -183,16 +183,16 @@ export interface components {
              * @description `change` as a fraction of `baseline`, or `null` if `baseline` is 0.
              */
             relative: number | null;
-            /** @description The change that was tested. */
+            /** @description The change of the function's cost after correcting for more or fewer requests. The statistical test applies to this change. */
             same_work: components["schemas"]["SameWork"];
         };
         ChangeList: {
-            /** @description Newest first. */
+            /** @description The changes, newest first. */
             changes: components["schemas"]["AdminChange"][];
         };
-        /** @description What the server has checked, so that an empty list means something. */
+        /** @description What the server has checked so far. It shows whether an empty list of findings means "no problems" or "not checked yet". */
         Checked: {
-            /** @description Whether the watch is on for the tenant. */
+            /** @description Whether the background checks for findings are enabled for the tenant. */
             enabled: boolean;
             /**
              * Format: uint
@@ -201,12 +201,12 @@ export interface components {
             leaks_checked: number;
             /**
              * Format: uint
-             * @description Number of them that have enough profiles only for steep leaks.
+             * @description Number of services in `leaks_checked` whose profiles cover so little time that only a fast-growing leak would be detected.
              */
             leaks_only_steep: number;
             /**
              * Format: int64
-             * @description When all of these will have enough.
+             * @description When all services in `leaks_too_early` will have enough profiles.
              */
             leaks_ready_ms: number | null;
             /**
@@ -226,30 +226,30 @@ export interface components {
             releases_not_judged: number;
             /**
              * Format: int64
-             * @description When all of these will have run for long enough.
+             * @description When all releases in `releases_too_early` will have run for long enough.
              */
             releases_ready_ms: number | null;
             /**
              * Format: uint
-             * @description Number of releases that have not run for long enough to pass.
+             * @description Number of releases whose verdict is pending, because they have not yet run for long enough.
              */
             releases_too_early: number;
             /**
              * Format: uint
-             * @description Number of services that are watched.
+             * @description Number of services that the server checks for findings in the background.
              */
             services: number;
             /**
              * Format: uint
-             * @description Number of them that have profiles of memory in use or of goroutines.
+             * @description Number of services that are checked in the background and have profiles of memory in use or of goroutines.
              */
             services_with_memory: number;
             /**
              * Format: uint
-             * @description Number of them that have a version label.
+             * @description Number of services that are checked in the background and have a version label.
              */
             services_with_versions: number;
-            /** @description All of this in a few sentences, without `until_ms`. */
+            /** @description The other fields, except `until_ms`, summarised in a few sentences. */
             summary: string;
             /**
              * Format: int64
@@ -261,31 +261,31 @@ export interface components {
         CompactorStatus: {
             /**
              * Format: int64
-             * @description The same for the last round of retention and sweeping.
+             * @description When the last round of retention and clean-up ended, in the same format as `last_merge_round_ms`.
              */
             last_cleanup_round_ms: number;
             /**
              * Format: int64
-             * @description When the last round of merges without a failure ended, in Unix milliseconds truncated to whole seconds. 0 before the first such round.
+             * @description When the compactor last finished a round of merges without any failure, in Unix milliseconds. The time is rounded down to whole seconds. It is 0 before the first such round.
              */
             last_merge_round_ms: number;
             merges: components["schemas"]["MergeStatus"][];
             set_aside: components["schemas"]["ExcludedBlock"][];
         };
         CompareRequest: {
-            /** @description Whether the answer also lists all functions, without a test. */
+            /** @description Whether the response also lists all functions, including those without a statistically significant change. */
             all_functions?: boolean;
             baseline: components["schemas"]["SideRequest"];
             by?: components["schemas"]["FunctionValue"];
             candidate: components["schemas"]["SideRequest"];
             /**
              * Format: double
-             * @description One minus the probability of reporting any false change.
+             * @description The confidence level of the statistical test. With 0.95, the probability of reporting any change that is only noise is 5 %.
              */
             confidence?: number | null;
             /**
              * Format: uint
-             * @description The rows of each list: at most 1,000, or 100,000 with `all_functions`.
+             * @description Maximum number of rows in each list: at most 1,000, or 100,000 with `all_functions`.
              */
             limit?: number | null;
             /**
@@ -293,24 +293,24 @@ export interface components {
              * @description The smallest change to report, as a fraction of the baseline's total.
              */
             min_change?: number | null;
-            /** @description A type ID, or a name for people such as `memory`. */
+            /** @description A profile type ID, or the short name of a kind of profile, such as `memory`. */
             profile_type: string;
-            /** @description Whether both sides did the same work. */
+            /** @description Whether the baseline and the candidate handled the same load, as in a benchmark. If true, costs are compared directly, without adjusting for a difference in load. */
             same_load?: boolean;
-            /** @description The filter of stacks of both sides. */
+            /** @description The stack filter to apply to both the baseline and the candidate. */
             stacks?: string;
         };
-        /** @description The result of a comparison. Changes are fractions, so that `(1 + total) = (1 + work) × (1 + same_work)`. */
+        /** @description The result of comparing the profiles before a change (the baseline) with those after it (the candidate). In field names, *work* means the number of requests or jobs that were handled.  Changes are fractions, and they multiply. For example, 20 % more requests (`work_change` 0.2) that each cost 10 % more (`same_work_change` 0.1) give a `total_change` of 0.32. */
         Comparison: {
             /** @description The profiles before the change. */
             baseline: components["schemas"]["Side"];
-            /** @description Whether the own or the total cost was compared. */
+            /** @description Which cost of each function was compared: its self cost (`self`), or its cost including callees (`total`). */
             by: components["schemas"]["FunctionValue"];
             /** @description The profiles after the change. */
             candidate: components["schemas"]["Side"];
-            /** @description `null` if there are too few profiles for a test. */
+            /** @description An upper bound on the growth that the noise could hide. `null` if there are too few profiles for a test. */
             ceiling: components["schemas"]["Ceiling"] | null;
-            /** @description The functions that changed, largest change for the same work first, truncated to the limit. */
+            /** @description The functions with a statistically significant change, truncated to the limit. The largest change comes first, after correcting for more or fewer requests. */
             changed: components["schemas"]["Change"][];
             /**
              * Format: uint
@@ -319,21 +319,21 @@ export interface components {
             changed_count: number;
             /**
              * Format: double
-             * @description One minus the probability of any false alarm.
+             * @description The confidence level. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
              */
             confidence: number;
             /**
              * Format: double
-             * @description The part of the change for the same work that is in functions that changed beyond their noise.
+             * @description How much of `same_work_change` is confirmed: the part that comes from functions whose change is statistically significant.
              */
             confirmed_change: number | null;
-            /** @description The kind of request that grew most, if it may be more requests. */
+            /** @description The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests. */
             doubt: components["schemas"]["Doubt"] | null;
-            /** @description The functions that grew, but do not fail a gate. */
+            /** @description The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check. */
             excused: components["schemas"]["Excused"][];
             /**
              * Format: double
-             * @description The fraction of the cost that the filter of stacks has left out, on the side where that is more.
+             * @description The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
              */
             filtered_out: number;
             /** @description If requested, all functions, largest difference first, truncated to the limit. */
@@ -343,21 +343,21 @@ export interface components {
              * @description Number of functions that were skipped because they cost too little.
              */
             left_out: number;
-            /** @description What a person must know to read the result. */
+            /** @description Caveats that help to interpret the result. */
             notes: components["schemas"]["Note"][];
-            /** @description Whether values and amounts are those of one process. */
+            /** @description Whether the costs in this result are averages per process, instead of sums over all processes. */
             per_process: boolean;
-            /** @description Whether values and amounts are sums per profile. */
+            /** @description Whether the costs in this result are average sums per profile, instead of rates per second. */
             per_profile: boolean;
-            /** @description The functions that fail a gate, the one that explains most first. Without a test, their growth may be chance. Older servers do not send this list. */
+            /** @description The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If there were too few profiles for a test, their growth may be chance. Older servers do not send this list. */
             regressions: components["schemas"]["Grown"][] | null;
-            /** @description A regression that `changed` does not begin with, or that has an explanation. Two versions of a service with enough history always have a verdict here. */
+            /** @description The verdict on the candidate. A failing verdict is set for a regression, unless the first function in `changed` that grew already describes that regression completely. A passing verdict is set only if two versions of a service are compared, and there are enough earlier profiles. */
             release?: components["schemas"]["ReleaseJudgement"] | null;
-            /** @description Whether both sides are known to have done the same work. */
+            /** @description Whether the baseline and the candidate are known to have had the same load, as in a benchmark. */
             same_load: boolean;
             /**
              * Format: double
-             * @description The change of the total for the same work.
+             * @description The relative change of the total cost that remains after correcting for more or fewer requests.
              */
             same_work_change: number | null;
             /** @description The result in a few sentences. It contains names from the profiles. */
@@ -371,12 +371,12 @@ export interface components {
             tested: number;
             /**
              * Format: double
-             * @description The change of the total. This and the next two are `null` if a side has no profiles or the baseline no cost.
+             * @description The relative change of the total cost. `null` if the baseline or the candidate has no profiles, or if the baseline has no cost. `work_change` and `same_work_change` are then `null` too.
              */
             total_change: number | null;
-            /** @description Whether the total changed by more than its noise. That is tested only under the same load. */
+            /** @description Whether the change of the total cost is statistically significant. That is tested only if `same_load` is set. */
             total_changed: boolean;
-            /** @description The few largest differences that are within the noise, such as those of one odd process or of a burst. */
+            /** @description The few largest differences that are not statistically significant, such as those caused by one unusual process or a burst. */
             uncertain: components["schemas"]["Change"][];
             /** @description The functions that could not be tested, largest difference first, truncated to the limit. */
             unjudged: components["schemas"]["UntestedFunction"][];
@@ -385,17 +385,17 @@ export interface components {
              * @description Number of functions that could not be tested, before truncation.
              */
             unjudged_count: number;
-            /** @description The unit of values and amounts. */
+            /** @description The unit of the costs in this result (the fields `value` and `amount`), such as `cores`. */
             value_unit: string;
-            /** @description The estimate of the change of work with its interval. `null` if nothing supports one, and under the same load. */
+            /** @description The estimated change in the number of requests or jobs, with its confidence interval. `null` if the profiles do not support an estimate, or if `same_load` is set. */
             work: components["schemas"]["WorkChange"] | null;
             /**
              * Format: double
-             * @description The change that more, less or other work explains. This and the next are also `null` if `work` is unknown or too uncertain.
+             * @description The relative change of the total cost that is explained by more, fewer or different requests. It is derived from the estimate in the field `work`. If that estimate is missing or too uncertain, this field and `same_work_change` are `null`.
              */
             work_change: number | null;
         };
-        /** @description The totals of one service. */
+        /** @description The ingestion totals of one service. */
         Cost: {
             /**
              * Format: uint64
@@ -422,10 +422,10 @@ export interface components {
         CostList: {
             /**
              * Format: uint
-             * @description How many distributors did not answer, so that their part is missing.
+             * @description The number of distributors that did not respond. Their counts are missing from the list.
              */
             distributors_missing?: number;
-            /** @description Most bytes first. Those beyond 10,000 are added up as `other`. */
+            /** @description The ingestion totals of each service, sorted by bytes with the largest first. Services beyond the first 10,000 are added up under the name `other`. */
             services: components["schemas"]["Cost"][];
         };
         CreatedToken: {
@@ -437,7 +437,7 @@ export interface components {
             /** Format: int64 */
             revoked_at_ms?: number | null;
             rights: string[];
-            /** @description `api` or `file`. */
+            /** @description Where the token is defined: `api` or `file`. */
             source: string;
             /** @description `valid`, `expired` or `revoked`. */
             state: string;
@@ -445,29 +445,29 @@ export interface components {
             /** @description The secret, if this request has generated it. It is never shown again. */
             token: string | null;
         };
-        /** @description The body of a delete request. Unknown fields are rejected, because a misspelt field must not widen a delete. */
+        /** @description The body of a delete request. Unknown fields are rejected, because ignoring a misspelt field could delete more than intended. */
         DeleteBody: {
             /** Format: int64 */
             end?: number | null;
             profile_type?: string | null;
-            /** @description `{}` selects everything. */
+            /** @description A label selector for the profiles to delete. `{}` selects everything. */
             selector: string;
             /**
              * Format: int64
-             * @description Unix milliseconds. Both ends are included.
+             * @description The start of the range in Unix milliseconds. Both `start` and `end` are inclusive.
              */
             start?: number | null;
         };
         DeleteList: {
-            /** @description The newest 1,000. */
+            /** @description The newest 1,000 delete requests. */
             deletes: components["schemas"]["DeleteStatus"][];
         };
         /**
-         * @description The progress of a delete. `accepted`: Waiting for the ingesters to flush. `rewriting`: Blocks are being rewritten. `purging`: Queries no longer return matching rows, but some old files or logs still exist. `done`: No stored copy of the rows is left, apart from what the receipt names.
+         * @description The progress of a request to delete profiles. `accepted`: The request is accepted, and waits for the ingesters to write the profiles in their memory to blocks. `rewriting`: The blocks that contain matching profiles are being rewritten without them. `purging`: Queries no longer return the deleted profiles, but old files or write-ahead logs that contain them still exist. `done`: No stored copy of the deleted profiles is left, apart from the exceptions that the receipt lists.
          * @enum {string}
          */
         DeleteState: "accepted" | "rewriting" | "purging" | "done";
-        /** @description The status of a delete. */
+        /** @description The status of a request to delete profiles. */
         DeleteStatus: {
             /**
              * Format: int64
@@ -476,28 +476,28 @@ export interface components {
             end?: number | null;
             /**
              * Format: int64
-             * @description Roughly when the receipt will be written, until it is.
+             * @description An estimate of when the delete request will be done, in Unix milliseconds. It is absent once the request is done and has a receipt.
              */
             expected_done_at_ms?: number | null;
             /**
              * Format: int64
-             * @description When the fence was set. Rows pushed after that are not affected.
+             * @description When the cut-off point of the delete request was set, in Unix milliseconds. Profiles that are pushed after that point are not deleted.
              */
             fenced_at_ms?: number | null;
             id: string;
             profile_type?: string | null;
-            /** @description The receipt, once the delete is done. */
+            /** @description The record of what was removed. It is present once the delete request is done. */
             receipt?: components["schemas"]["Receipt"] | null;
-            /** @description What can match, but could not be removed. It is known from the state `purging` on. */
+            /** @description Data that may match the delete request, but could not be removed. This field is not set before the request reaches the state `purging`. */
             remaining?: components["schemas"]["Remaining"] | null;
             /**
              * Format: int64
-             * @description When the delete was accepted, in Unix milliseconds.
+             * @description When the delete request was accepted, in Unix milliseconds.
              */
             requested_at_ms: number;
             /**
              * Format: int64
-             * @description The time from which queries no longer return matching rows.
+             * @description The time from which queries no longer return the deleted profiles, in Unix milliseconds.
              */
             rewritten_at_ms?: number | null;
             selector: string;
@@ -509,114 +509,114 @@ export interface components {
             state: components["schemas"]["DeleteState"];
             /**
              * Format: int64
-             * @description When an operator restored the rows from a backup. The receipt no longer holds then.
+             * @description When an operator restored the deleted profiles from a backup. After that, the receipt no longer proves that they are deleted.
              */
             undone_at_ms?: number | null;
         };
-        /** @description The profiles that show something. */
+        /** @description A reference to a set of profiles, which a client turns into a link or a command. */
         Destination: {
-            /** @description If not empty, the profiles are to be compared with those that have these matchers in place of `labels`. */
+            /** @description Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if the reference is not to a comparison. */
             baseline: string;
             /**
              * Format: int64
-             * @description Start of the range.
+             * @description The start of the time range, in Unix milliseconds.
              */
             from_ms: number;
-            /** @description The function to look at. It can be empty. */
+            /** @description The name of the function that the client should point the user to. Empty if the reference is not about one function. */
             function: string;
-            /** @description The name of the kind of measurement. */
+            /** @description The name of the kind of measurement, such as `cpu` or `memory`. */
             kind: string;
-            /** @description Further matchers, without braces. */
+            /** @description Additional label matchers, without braces. */
             labels: string;
             /** @description The value of `service_name`. Empty for all services. */
             service: string;
-            /** @description The filter of stacks. */
+            /** @description The stack filter to apply: an expression that selects or trims call stacks, such as `own` for the service's own code. */
             stacks: string;
             /**
              * Format: int64
-             * @description End of the range.
+             * @description The end of the time range, in Unix milliseconds.
              */
             until_ms: number;
         };
-        /** @description Steps in a row that differ from the usual level. */
+        /** @description A period in which a time series differs from its usual level. It consists of consecutive time steps. */
         Deviation: {
             /**
              * Format: int64
-             * @description The start of the first step.
+             * @description The start of the deviation's first time step, in Unix milliseconds.
              */
             from_ms: number;
-            /** @description Whether it is too short to count as another level. */
+            /** @description Whether the deviation is a short spike instead of a lasting change of level. */
             is_spike: boolean;
             /**
              * Format: int64
-             * @description The end of the last step.
+             * @description The end of the deviation's last time step, in Unix milliseconds.
              */
             until_ms: number;
             /**
              * Format: double
-             * @description The mean of the steps.
+             * @description The mean value of the series during the deviation.
              */
             value: number;
         };
-        /** @description A kind of request that costs more, alike in all its code. That can be more requests or slower code. */
+        /** @description A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code. */
         Doubt: {
-            /** @description Its handler. */
+            /** @description The function that handles these requests. */
             function: string;
             /**
              * Format: double
-             * @description What it grew more than the other work, as a fraction of the baseline's total.
+             * @description The additional cost of this kind of request, as a fraction of the baseline's total cost. Growth that the other requests show too is not counted.
              */
             growth: number;
             /**
              * Format: double
-             * @description The same as a fraction of its own cost.
+             * @description The additional cost of this kind of request, relative to its expected cost. The expected cost is what it would cost if it had grown like the other requests.
              */
             relative: number;
         };
         DownscaleStatus: {
             /**
              * Format: int64
-             * @description Since when the ingester refuses pushes, in Unix seconds, or 0.
+             * @description When the ingester began to refuse pushes, in Unix seconds, or 0 if it accepts them.
              */
             timestamp: number;
         };
         /** @description The response of `/api/v1/readings/why-empty`. */
         EmptyReason: {
-            /** @description `no_type`, `no_label`, `no_match` or `no_samples`. Empty if the service has no profiles in the range, or the selection has some. */
+            /** @description A code for why the query result is empty: `no_type`, `no_label`, `no_match` or `no_samples`. The code is empty in two cases: the service has no profiles at all in the range, or the query does match profiles. */
             reason: string;
-            /** @description What to look at instead, the best first. */
+            /** @description Suggested alternative queries, the best first. */
             steps: components["schemas"]["NextStep"][];
             /** @description The reason in a few sentences of plain text. Backticks enclose code. */
             text: string;
         };
-        /** @description What the server says about a release in one environment. */
+        /** @description The verdict on a release in one environment. */
         EnvironmentVerdict: {
             /**
              * Format: double
-             * @description After a pass: a regression of this fraction of the service's cost would have been seen in most functions.
+             * @description How sensitive the check was, if the release passed. It is the smallest regression that would have been detected in most functions, as a fraction of the service's cost.
              */
             detectable: number | null;
-            /** @description The values of the labels of the environment, joined by `/`. It can be empty. */
+            /** @description The name of the environment: the values of the labels that identify it, joined by `/`. It can be empty. */
             name: string;
-            /** @description As in `Release::reason`. */
+            /** @description A sentence that explains the verdict, as in `Release::reason`. */
             reason: string;
             /**
              * Format: int64
-             * @description When the release's first profile was taken there.
+             * @description When the release's first profile was taken in this environment.
              */
             since_ms: number;
-            /** @description The verdict. */
+            /** @description The verdict in this environment. */
             verdict: components["schemas"]["Verdict"];
         };
-        /** @description Queries at fixed times that show a finding. They read the finding's `profile_type`. */
+        /** @description The selectors and time ranges with which a client can display a finding. They apply to the finding's `profile_type`. */
         Evidence: {
-            /** @description The version before a regression, the early part of a leak, or the peers of an outlier. Advice and blocked goroutines have no baseline. */
+            /** @description The profiles without the problem: the version before a regression, the early part of a leak, or the peers of an outlier. Advice and blocked goroutines have no baseline. */
             baseline: components["schemas"]["Scope"] | null;
-            /** @description For a regression or an outlier: the numbers that made the finding, in a few sentences of plain text. It can be empty. */
+            /** @description For a regression or an outlier, the measurements on which the finding is based, in a few sentences of plain text. It can be empty. */
             basis?: string;
-            /** @description The release, the late part of a leak, the outlier, or the profiles that contain the waste. */
+            /** @description The profiles with the problem: the new version, the late part of a leak, the outlier process, or the profiles that contain the waste. */
             candidate: components["schemas"]["Scope"];
-            /** @description The labels that tell the processes apart. Empty if there is only one series. */
+            /** @description The labels that distinguish the processes. Empty if there is only one series. */
             process_labels: string[];
             /** @description The restarts within `timeline`. */
             restarts: components["schemas"]["Restart"][];
@@ -632,25 +632,25 @@ export interface components {
         Excused: {
             /** @description Name of the function. */
             function: string;
-            /** @description The reason. */
+            /** @description Why the growth does not count as a regression. */
             objection: components["schemas"]["Objection"];
         };
-        /** @description What is behind the growth of a function. */
+        /** @description The likely cause of a function's growth. */
         Explanation: {
-            /** @description The own code above it, if the function is a small part deep within a library call. It can be empty. */
+            /** @description The application function that calls the library, if the blamed function is a small part deep within that library. Otherwise it is empty. */
             called_by: string;
             /** @description A new callee that has much of the additional cost. It can be empty. */
             calls: string;
-            /** @description The work of the runtime that has most of the additional cost. */
+            /** @description The activity of the language runtime that accounts for most of the function's additional cost, such as garbage collection. Not set if there is no such activity. */
             cause: components["schemas"]["RuntimeWork"] | null;
             /** @description The callee that the new one has replaced. It can be empty. */
             in_place_of: string;
-            /** @description The line that calls `calls` or `spent_in`. Without such a callee, it is the line at which the function begins. */
+            /** @description The source line to look at. It is the line that calls the function named in `calls` or `spent_in`. If both are empty, it is the first line of the blamed function. */
             place: components["schemas"]["Place"] | null;
-            /** @description The library or runtime function that it calls, and that has most of the additional cost. It can be empty. */
+            /** @description The library or runtime function that the grown function calls, and that has most of the additional cost. It can be empty. */
             spent_in: string;
         };
-        /** @description Something that the server has found in the profiles of one service. */
+        /** @description A problem that the server has found in the profiles of one service. */
         Finding: {
             /**
              * Format: double
@@ -667,22 +667,22 @@ export interface components {
              * @description What `cores` and `memory_bytes` cost per year at the current prices, or `null` if they have no price.
              */
             cost_per_year: number | null;
-            /** @description `cost_per_year` for people, such as `about $48 a year`. Empty if there is no price. */
+            /** @description `cost_per_year` formatted for display, such as `about $48 a year`. Empty if there is no price. */
             cost_text: string;
-            /** @description The queries that show it. */
+            /** @description The queries that show the problem. */
             evidence: components["schemas"]["Evidence"];
             /**
              * Format: int64
-             * @description When the server found it.
+             * @description When the server created the finding.
              */
             found_ms: number;
-            /** @description The function that explains it best. Empty if all code costs more alike. */
+            /** @description The function that best explains the finding. Empty if the cost of all code grew evenly. */
             function: string;
             /** @description Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes. */
             id: string;
-            /** @description What the finding is about. */
+            /** @description The category of the finding. */
             kind: components["schemas"]["FindingKind"];
-            /** @description The labels by which teams route alerts, such as `namespace`, as far as the affected processes share them. */
+            /** @description Labels for routing alerts, such as `namespace`. Only labels that all affected processes share are included. */
             labels: {
                 [key: string]: string;
             };
@@ -691,62 +691,62 @@ export interface components {
              * @description The memory that a leak holds in all processes together.
              */
             memory_bytes: number;
-            /** @description Further functions: those that explain the rest of a regression, or the callers of known waste. */
+            /** @description The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the wasteful code. */
             other_functions: string[];
-            /** @description The process of an outlier. */
+            /** @description For an outlier, the name of the process. */
             process: string;
-            /** @description The ID of the profile type that shows it. */
+            /** @description The ID of the profile type in which the problem was found. */
             profile_type: string;
-            /** @description What to do about known waste. */
+            /** @description How to fix the problem, if it matches a known pattern of wasted CPU time. */
             remedy: string;
             /**
              * Format: int64
-             * @description When the cost went away.
+             * @description When the additional cost that the finding reports disappeared from the profiles.
              */
             resolved_ms: number | null;
-            /** @description The name of the rule that gave advice. */
+            /** @description For advice, the name of the rule that matched. */
             rule: string;
             /**
              * Format: int64
-             * @description The end of the newest profiles that show it.
+             * @description The end of the newest profiles that show the problem.
              */
             seen_ms: number;
             /** @description The value of `service_name`. */
             service: string;
             /**
              * Format: int64
-             * @description When the profiles first show it.
+             * @description When the problem first appears in the profiles.
              */
             since_ms: number;
-            /** @description Whether it still needs attention. */
+            /** @description Whether the finding still needs attention. */
             state: components["schemas"]["FindingState"];
-            /** @description One sentence of plain text that contains `function`, but neither the title, a time nor a price. */
+            /** @description One sentence of plain text that contains `function`. It does not contain the title, a time or a price. */
             summary: string;
-            /** @description Its tenant, if the list is that of several. */
+            /** @description The tenant of the finding. It is set only if the request names several tenants. */
             tenant?: string;
-            /** @description Who the finding is about: `checkout 1.42.0`, `sessions` or `search-3`. */
+            /** @description The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`. */
             title: string;
-            /** @description `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The amounts of leaks per hour are those of one process. */
+            /** @description The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly amounts of leaks are per process. */
             unit: string;
-            /** @description The release that brought a regression, or the first version in which anything else was seen. Empty without a version label. */
+            /** @description For a regression, the release that introduced it. For other findings, the first version in which they were seen. Empty if the service has no version label. */
             version: string;
-            /** @description The details of advice. */
+            /** @description For advice, the details of the waste. */
             waste?: components["schemas"]["Waste"] | null;
         };
         /**
-         * @description What a finding is about. `regression`: A function costs more than it did, for the same work. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known kind of waste. It never alerts.
+         * @description The category of a finding. `regression`: A function costs more than it did, even after correcting for more or fewer requests. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known pattern of wasted CPU time. Advice never triggers an alert.
          * @enum {string}
          */
         FindingKind: "regression" | "leak" | "outlier" | "advice";
-        /** @description The answer of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`. */
+        /** @description The response of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`. */
         FindingList: {
-            /** @description What the server has checked. */
+            /** @description How many services and releases the server has checked for findings so far. */
             checked: components["schemas"]["Checked"];
             /** @description Open findings come first. Within a state, the order is leaks, regressions, outliers and advice, each by cost. */
             findings: components["schemas"]["Finding"][];
-            /** @description The prices behind `cost_per_year` as a sentence, because they are an assumption. */
+            /** @description A sentence that states the prices assumed for `cost_per_year`. */
             price_note: string;
-            /** @description Those prices. */
+            /** @description The prices assumed for `cost_per_year`. */
             prices: components["schemas"]["Prices"];
             /**
              * Format: uint
@@ -755,58 +755,58 @@ export interface components {
             total: number;
         };
         FindingParameters: {
-            /** @description A day before `until` by default. */
+            /** @description The start of the time range for which findings are refreshed. Default: a day before `until`. */
             from?: string;
-            /** @description The finding. */
+            /** @description The id of the finding to dismiss or restore. */
             id?: string;
-            /** @description `regression`, `leak`, `outlier` or `advice`. */
+            /** @description Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`. */
             kind?: string;
             /**
              * Format: uint32
-             * @description 100 by default.
+             * @description Maximum number of entries. Default: 100.
              */
             limit?: number;
             service?: string;
-            /** @description `open` (the default), `resolved`, `dismissed` or `all`. */
+            /** @description Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`. */
             state?: string;
-            /** @description Now by default. */
+            /** @description The end of the time range for which findings are refreshed. Default: now. */
             until?: string;
-            /** @description With `service`, the list has exactly one release, with `markdown`. */
+            /** @description The version of a deployed service. Together with `service`, it selects exactly one release of that service, and the response then includes the field `markdown`. */
             version?: string;
         };
         /**
-         * @description Whether a finding still needs attention. `open`: The cost is still there. `resolved`: The cost has gone away. `dismissed`: A user has hidden the finding.
+         * @description Whether a finding still needs attention. `open`: The additional cost that the finding reports still shows in the profiles. `resolved`: The additional cost that the finding reported no longer shows in the profiles. `dismissed`: A user has hidden the finding.
          * @enum {string}
          */
         FindingState: "open" | "resolved" | "dismissed";
         /** @description The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`. */
         Flamebearer: {
-            /** @description Four numbers for each bar of a level: the gap to the previous bar, the total, the own value, and the index of the name. */
+            /** @description One list for each depth of the flame graph, with four numbers per bar. They are the gap to the previous bar, the total value, the self value, and the index into `names`. */
             levels: number[][];
             /**
              * Format: int64
-             * @description The largest own value.
+             * @description The largest self value of any bar.
              */
             maxSelf: number;
             /** @description The names that the bars refer to. */
             names: string[];
             /**
              * Format: int64
-             * @description The total of the root.
+             * @description The total value of the root bar, which spans the whole flame graph.
              */
             numTicks: number;
         };
         ForgetForm: {
-            /** @description Required to remove a member whose log is on its own disk, where no peer can recover it. */
+            /** @description Confirms that data may be lost. You must set it to remove a member that keeps its write-ahead log on a local disk, because no other server can recover that log. */
             accept_loss?: boolean;
             id: string;
         };
         FunctionList: {
-            /** @description Sorted by name. */
+            /** @description The matching functions, sorted by name. */
             functions: components["schemas"]["IndexedFunction"][];
             /** @description True if more functions match than the limit allows. */
             more: boolean;
-            /** @description The timestamps of the shares. Empty unless shares were requested. */
+            /** @description The timestamps of the time series that give each function's share of its service's total. Empty unless the request sets `shares`. */
             timestamps?: number[];
         };
         /** @description The cost of one function. */
@@ -815,7 +815,7 @@ export interface components {
             function: string;
             /** @description The cost of the function itself. */
             self: components["schemas"]["Amount"];
-            /** @description The function's share of the samples in each step, times the step's value; `null` if no profile starts in the step. If several processes push less often than once a step, the share is taken over their interval. */
+            /** @description The function's self cost in each time step; `null` if no profile starts in the step. It is the function's share of the step's samples, multiplied by the step's total value. If several processes push less often than once per step, the share is computed over a whole push interval. */
             self_series?: (number | null)[];
             /**
              * Format: uint
@@ -824,44 +824,44 @@ export interface components {
             services: number;
             /** @description The cost including callees. A stack that contains the function several times counts once. */
             total: components["schemas"]["Amount"];
-            /** @description The same for the total cost. */
+            /** @description Like `self_series`, for the cost including callees. */
             total_series?: (number | null)[];
-            /** @description The sum of the total in each step. */
+            /** @description The sum of the stored values, including callees, in each step. */
             total_sums?: (number | null)[];
         };
         FunctionSearchParameters: {
-            /** @description A day before `until` by default. */
+            /** @description The start of the range. Default: a day before `until`. */
             from?: string;
             /**
              * Format: uint32
-             * @description 100 by default, at most 10,000.
+             * @description Maximum number of functions: 100 by default, at most 10,000.
              */
             limit?: number;
-            /** @description A part of the name, in any case. */
+            /** @description A substring of the function name. Case is ignored. */
             q?: string;
-            /** @description `{selector}` or `type{selector}`. */
+            /** @description The profiles to search, as `{selector}` or `type{selector}`. */
             query?: string;
-            /** @description An expression for the whole name, instead of `q`. */
+            /** @description A regular expression that must match the whole name. Use it instead of `q`. */
             regex?: string;
-            /** @description Also returns the shares over time. It requires a type in `query`, and a limit of at most 200. */
+            /** @description If true, the response also has each function's share of its service's total over time. This requires a profile type in `query`, and a `limit` of at most 200. */
             shares?: boolean;
-            /** @description The step of the shares. */
+            /** @description The time between two points in the time series of function shares. It applies only if `shares` is set. */
             step?: string;
-            /** @description Now by default. */
+            /** @description The end of the range. Default: now. */
             until?: string;
         };
-        /** @description The exact shares of a function on both sides, and its change without a test. */
+        /** @description A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test. */
         FunctionShares: {
             /** @description Name of the function. */
             function: string;
-            /** @description Its change, which may be chance. */
+            /** @description The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance. */
             same_work: components["schemas"]["SameWork"];
-            /** @description The share of its own cost before and after. */
+            /** @description The function's self cost (without callees) as a share of the total, in the baseline and in the candidate. */
             self: [
                 number,
                 number
             ];
-            /** @description The share including what it calls. */
+            /** @description The share of the function's cost including callees, in the baseline and in the candidate. */
             total: [
                 number,
                 number
@@ -870,21 +870,21 @@ export interface components {
         FunctionTimeline: {
             /**
              * Format: uint
-             * @description The number of functions before the limit was applied.
+             * @description How many functions were found before the list was truncated to the requested limit.
              */
             found: number;
             functions: components["schemas"]["FunctionValues"][];
-            /** @description The totals of each group. Empty unless the request groups by a label. */
+            /** @description The totals for each combination of group-by label values. Empty unless the request groups by a label. */
             groups?: components["schemas"]["GroupTotals"][];
             /** Format: int64 */
             step_ms: number;
             timestamps: number[];
-            /** @description The sum over all functions and groups, including those that are not listed. Divide by it for shares. */
+            /** @description At each timestamp, the sum over all functions and all label values, including those that the response does not list. Divide a function's value by this sum to get its share. */
             totals: number[];
             unit: string;
         };
         /**
-         * @description Which cost of a function counts. `self`: Samples whose innermost frame is the function. `total`: Samples whose stack has the function.
+         * @description Selects a function's self value (the function alone) or its total (including the functions that it calls). `self`: Samples whose innermost frame is the function. `total`: Samples whose stack has the function.
          * @enum {string}
          */
         FunctionValue: "self" | "total";
@@ -893,12 +893,12 @@ export interface components {
             group: {
                 [key: string]: string;
             };
-            /** @description The samples whose innermost frame is the function. Inlined frames count. */
+            /** @description The function's self value at each timestamp: the sum of the samples whose innermost frame is the function. Inlined frames count. */
             self: number[];
-            /** @description The samples whose stack contains it, each once. */
+            /** @description The function's total at each timestamp: the sum of the samples whose stack contains the function. A recursive stack counts once. */
             total: number[];
         };
-        /** @description The reading of one group. */
+        /** @description The result for one combination of values of the `groupBy` labels. */
         GroupRow: {
             /**
              * Format: double
@@ -909,7 +909,7 @@ export interface components {
             cost_per_year_text?: string;
             /**
              * Format: int64
-             * @description When the first profile began; 0 without profiles.
+             * @description When the first profile began, in Unix milliseconds. It is 0 if there are no profiles.
              */
             first_ms: number;
             /** @description The values of the `groupBy` labels. A label that the group lacks is left out. */
@@ -918,50 +918,50 @@ export interface components {
             };
             /**
              * Format: int64
-             * @description When the last profile began; 0 without profiles.
+             * @description When the last profile began, in Unix milliseconds. It is 0 if there are no profiles.
              */
             last_ms: number;
-            /** @description What `value` is. */
+            /** @description Whether `value` is a rate, an average or a sum. */
             measure: components["schemas"]["Measure"];
             /**
              * Format: double
-             * @description The value of one process while it runs.
+             * @description The rate, average or sum per process. A rate counts only the time in which the process ran.
              */
             per_process: number;
             /**
              * Format: double
-             * @description How many processes ran at once during that time, on average.
+             * @description The average number of processes that ran at once during `seconds`.
              */
             processes: number;
             /**
              * Format: uint64
-             * @description Number of pushes, including those in which the group is absent.
+             * @description The number of pushed profiles. For a group, this includes the profiles of the group's processes that have no samples of the group.
              */
             profiles: number;
             /**
              * Format: double
-             * @description The time that these profiles cover.
+             * @description How many seconds of the range the profiles cover.
              */
             seconds: number;
-            /** @description The value of the group in each step. */
+            /** @description The group's rate, average or sum in each time step. */
             series?: (number | null)[];
             /**
              * Format: double
-             * @description The group's part of the whole selection, from 0 to 1.
+             * @description The fraction that this group contributes to the total of all selected profiles, from 0 to 1.
              */
             share: number;
             /**
              * Format: int64
-             * @description The exact sum of the stored values.
+             * @description The exact sum of the profiles' sample values, as they are stored.
              */
             sum: number;
-            /** @description The sum of the group in each step. */
+            /** @description The sum of the group's stored values in each time step. */
             sums?: (number | null)[];
-            /** @description `value` for people. */
+            /** @description `value` formatted for display. */
             text: string;
             /**
              * Format: double
-             * @description The value of all processes added up.
+             * @description The rate, average or sum of all processes added together. For example, it is 6 GiB if three processes each use 2 GiB on average.
              */
             together: number;
             /**
@@ -969,7 +969,7 @@ export interface components {
              * @description The number to show.
              */
             value: number;
-            /** @description Its unit, such as `cores`, `bytes/s` or `bytes`. */
+            /** @description The unit of `value`, such as `cores`, `bytes/s` or `bytes`. */
             value_unit: string;
         };
         GroupTotals: {
@@ -978,25 +978,25 @@ export interface components {
             };
             totals: number[];
         };
-        /** @description A function that costs more, and against which there is no objection. */
+        /** @description A function whose cost grew, and whose growth counts as a regression. */
         Grown: {
-            /** @description What is behind it. Only the first function can have this, and only if `release` does not name it. */
+            /** @description The likely cause of the growth. Only the first entry of the comparison's `regressions` can have it. It is left out if the comparison's verdict, `release`, already reports that function. */
             explanation?: components["schemas"]["Explanation"] | null;
             /** @description Name of the function. */
             function: string;
             /**
              * Format: double
-             * @description The growth of its own or its total cost, as a fraction of the baseline's total.
+             * @description The growth of the function's self cost or of its cost including callees, as a fraction of the baseline's total cost.
              */
             growth: number;
         };
-        /** @description What a member says about itself. */
+        /** @description The health status that a member reports about itself. */
         Health: {
             /** Format: uint64 */
             directory_version: number | null;
-            /** @description Whether it tells a tenant from an earlier one of the same name, which release 0.2.0 does not. */
+            /** @description Whether the member can distinguish a tenant from a removed tenant of the same name. Members of release 0.2.0 cannot. */
             knows_lives: boolean;
-            /** @description Empty if the member is healthy. */
+            /** @description A description of the member's problem. Empty if the member is healthy. */
             problem: string;
             runbook: string;
             version: string;
@@ -1006,22 +1006,22 @@ export interface components {
             services: components["schemas"]["IndexedService"][];
         };
         IndexedService: {
-            /** @description At most eight. */
+            /** @description The source files of the function, at most eight. */
             files: string[];
             /**
              * Format: int64
-             * @description Like `last_ms`, it is only as precise as the boundaries of blocks, and can be outside of the range.
+             * @description When the function was first seen, in Unix milliseconds. Like `last_ms`, it is only as precise as the time ranges of stored blocks, so it can be outside the requested range.
              */
             first_ms: number;
             /** Format: int64 */
             last_ms: number;
             profile_types: string[];
-            /** @description The function's share of the service's total at each timestamp, or `null` where the service has no total. */
+            /** @description The function's self value as a share of the service's total at each timestamp, or `null` where the service has no total. */
             self?: (number | null)[] | null;
             service_name: string;
             total?: (number | null)[] | null;
         };
-        /** @description The result of a successful request. The response has a body only if something was skipped or needs a warning. */
+        /** @description The response to a successful push. It has a body only if the server skipped some data or has a warning. */
         IngestResponse: {
             /** @description Messages about skipped profiles and skipped parts of profiles. */
             skipped: string[];
@@ -1030,115 +1030,115 @@ export interface components {
              * @description The number of stored profiles.
              */
             stored: number;
-            /** @description Messages about stored profiles whose values or times are easily misread. */
+            /** @description Warnings about profiles that were stored, but whose values or times may not mean what the sender expects. */
             warnings?: string[];
         };
         /** @description The cost of an endpoint or a pod in one kind of measurement. */
         KindCost: {
             /**
              * Format: double
-             * @description Its part of the service's cost, from 0 to 1.
+             * @description The share of the service's cost, from 0 to 1.
              */
             share: number;
-            /** @description The cost for people. */
+            /** @description The cost formatted for display. */
             text: string;
-            /** @description Its profiles. */
+            /** @description A reference to the profiles that have this cost. */
             to: components["schemas"]["Destination"];
         };
         /** @description The response of `/api/v1/readings/types`. */
         KindList: {
-            /** @description The kinds of measurement that the selection has, the most common kinds first. */
+            /** @description The kinds of measurement in the selected profiles, the most common kinds first. */
             kinds: components["schemas"]["KindRow"][];
-            /** @description What a person must know about the list. */
+            /** @description Caveats about the list. */
             notes: components["schemas"]["Note"][];
         };
-        /** @description One kind of measurement of a service. */
+        /** @description The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions. */
         KindOverview: {
-            /** @description Where it differs from that level, the largest difference first. */
+            /** @description The periods in which the series differs from `usual`, the largest difference first. */
             deviations: components["schemas"]["Deviation"][];
-            /** @description The costliest own functions, each with the libraries that it calls. Without own code, any functions. */
+            /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that the function calls. If no such function is found, all functions are considered. */
             functions: components["schemas"]["PlacedFunction"][];
-            /** @description The value in each step, or `null` for a step without profiles. */
+            /** @description The value in each time step, or `null` for a step without profiles. */
             series: (number | null)[];
             /**
              * Format: int64
-             * @description The length of a step.
+             * @description The duration of one time step of `series`, in milliseconds.
              */
             step_ms: number;
-            /** @description The start of each step. */
+            /** @description The start of each time step of `series`, in Unix milliseconds. */
             timestamps: number[];
-            /** @description Its name for people. */
+            /** @description The display name of the measurement. */
             title: string;
-            /** @description All its profiles. */
+            /** @description A reference to all profiles of this measurement. */
             to: components["schemas"]["Destination"];
-            /** @description What it is about. */
+            /** @description The category of the measurement, such as CPU, waiting or memory. */
             topic: components["schemas"]["Topic"];
-            /** @description Its reading over the whole range. */
+            /** @description The rate, average or sum over the whole range. */
             total: components["schemas"]["Reading"];
             /**
              * Format: double
-             * @description The median of the same range a day earlier, or else of the first third of this range. `null` with too few profiles.
+             * @description The usual value of `series`: its median in the same time range one day earlier. If that is not available, the median of the first third of the requested range is used. `null` if there are too few profiles.
              */
             usual: number | null;
         };
-        /** @description One kind of measurement, and the stored types that hold it. */
+        /** @description One kind of measurement, such as `cpu`, and the profile types that contain it. */
         KindRow: {
-            /** @description `average` for a state, otherwise `rate`. A query returns a sum if the profiles have no duration. */
+            /** @description `average` for a snapshot value such as memory in use, otherwise `rate`. If the profiles have no duration, a query returns a sum instead of a rate. */
             measure: components["schemas"]["Measure"];
-            /** @description The name to use as the type of a query. */
+            /** @description The name of the kind of measurement, such as `cpu`. A query accepts it in place of a profile type ID. */
             name: string;
-            /** @description The IDs of the stored types that this name reads. */
+            /** @description The IDs of the profile types that a query for `name` reads. */
             profile_types: string[];
-            /** @description The unit of sums. */
+            /** @description The unit of the stored sample values and of their sums, such as `nanoseconds` or `bytes`. */
             unit: string;
         };
-        /** @description An endpoint or a pod. */
+        /** @description The costs of one endpoint or pod. */
         LabelCosts: {
-            /** @description Its cost in each kind that has it, in the order of `kinds`. */
+            /** @description The cost of the endpoint or pod in each kind of measurement that has samples of it. The order is that of `kinds` in the overview. */
             costs: components["schemas"]["KindCost"][];
-            /** @description The value of its label. */
+            /** @description The label value that identifies the endpoint or pod. */
             value: string;
         };
-        /** @description The number of values of one label, with those that were refused or left out. */
+        /** @description The number of distinct values of one label, including values that were refused or left out. */
         LabelCount: {
-            /** @description Numbers above 10,000 are estimates, typically within 2 %. */
+            /** @description Whether `values` is an estimate. Numbers above 10,000 are estimates, typically within 2 %. */
             is_estimate: boolean;
             name: string;
             /** Format: uint64 */
             values: number;
         };
-        /** @description Something that stands out. */
+        /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
-            /** @description `spike`, `rise`, `growth`, `waiting` or `release`. */
+            /** @description What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`. */
             kind: string;
-            /** @description The costliest line of that function. */
+            /** @description The costliest line of the function in `to.function`. */
             place: components["schemas"]["Place"] | null;
-            /** @description One sentence of plain text, which contains the function of `to`. */
+            /** @description One sentence of plain text that describes what was noticed. It contains the function name from `to.function`. */
             text: string;
-            /** @description The profiles that show it. */
+            /** @description A reference to the profiles that show what `text` describes. */
             to: components["schemas"]["Destination"];
         };
         Limit: {
             name: string;
-            /** @description `api`, `file` or `default`. */
+            /** @description Where the value comes from: `api`, `file` or `default`. */
             source: string;
             value: string;
         };
-        /** @description The value of each limit, by the name that it has under `overrides`. */
+        /** @description The value of each limit, keyed by the limit's name in the configuration section `overrides`. */
         LimitValues: {
             [key: string]: string;
         };
         /** @description The cost of one line of a function. */
         LineRow: {
-            /** @description The path that the profile states. */
+            /** @description The path of the file, as recorded in the profile. */
             file: string;
-            /** @description The part of the total that each inlined function has. */
+            /** @description The part of `total` that is spent in each inlined function, by its name. */
             inlined?: {
                 [key: string]: components["schemas"]["Amount"];
             };
             /**
              * Format: int64
-             * @description 0 if the profile states none.
+             * @description The line number, or 0 if the profile has none.
              */
             line: number;
             /** @description The cost of the line itself. */
@@ -1148,7 +1148,7 @@ export interface components {
              * @description The line at which the function begins, or 0.
              */
             start_line: number;
-            /** @description The cost including its calls, inlined or not. */
+            /** @description The cost of the line, including the functions that it calls and those that were inlined into it. */
             total: components["schemas"]["Amount"];
         };
         ListedToken: {
@@ -1163,22 +1163,22 @@ export interface components {
             /** Format: int64 */
             revoked_at_ms?: number | null;
             rights: string[];
-            /** @description `api` or `file`. */
+            /** @description Where the token is defined: `api` or `file`. */
             source: string;
             /** @description `valid`, `expired` or `revoked`. */
             state: string;
             tenants: string[];
         };
         /**
-         * @description What the value of a `Reading` is. `rate`: An amount per second of the time that has profiles. `average`: A state, averaged over the pushes of each process and then over the processes. `sum`: The plain sum, for amounts without a duration.
+         * @description How the value of a `AggregatedProfileValue` is aggregated: as a rate, an average or a sum. `rate`: An amount, such as CPU time, per second. Only the time that is covered by profiles counts. `average`: The average of a snapshot value, such as memory in use. It is averaged over the pushes of each process, and then over the processes. `sum`: The plain sum. It is used for amounts, such as CPU time, whose profiles have no duration.
          * @enum {string}
          */
         Measure: "rate" | "average" | "sum";
         MemberReport: {
             address: string;
-            /** @description An operator has marked the member for recovery. */
+            /** @description Whether an operator has requested the removal of this member. The cluster first recovers the member's data, and then removes the member. */
             forget: boolean;
-            /** @description Only the admin API has it. */
+            /** @description The health that the member reports. Only the admin API includes it. */
             health?: components["schemas"]["Health"] | null;
             healthy: boolean;
             id: string;
@@ -1188,17 +1188,17 @@ export interface components {
             read_only_since_ms: number | null;
             /**
              * Format: int64
-             * @description The time of its first registration, in Unix milliseconds.
+             * @description When the member first registered, in Unix milliseconds.
              */
             registered_at_ms: number;
             roles: string[];
-            /** @description For each role, the fraction of the ring that the member owns, from 0 to 1. */
+            /** @description For each role, the fraction of the hash ring that the member owns, from 0 to 1. */
             shares: {
                 [key: string]: number;
             };
             /**
              * Format: uint64
-             * @description The time of its last start, in Unix milliseconds.
+             * @description When the member last started, in Unix milliseconds.
              */
             started_at_ms: number;
             state: string;
@@ -1206,7 +1206,7 @@ export interface components {
             tokens: number;
             /**
              * Format: uint64
-             * @description How long the responding process has seen the member as down.
+             * @description For how many seconds the member has been down, as seen by the server that answers this request.
              */
             unhealthy_seconds: number | null;
             zone: string;
@@ -1217,7 +1217,7 @@ export interface components {
             blocks: string[];
             /**
              * Format: uint32
-             * @description The level of the resulting block.
+             * @description The compaction level of the block that the merge produces.
              */
             level: number;
             /**
@@ -1227,33 +1227,33 @@ export interface components {
             since_ms: number;
             tenant: string;
         };
-        /** @description Something that a service does not send. */
+        /** @description A kind of profile that a service does not send. */
         MissingKind: {
             /** @description The value of `service_name`. */
             service: string;
-            /** @description How to turn it on in the service's SDK. Backticks enclose code. */
+            /** @description How to enable these profiles in the service's SDK. Backticks enclose code. */
             text: string;
-            /** @description What is missing. */
+            /** @description The category of measurement, such as waiting or memory, for which the service has no profiles. */
             topic: components["schemas"]["Topic"];
         };
         /** @description A time such as `now-1h` or `2026-11-22T15:00:00Z`, or a Unix timestamp. */
         Moment: number | string;
-        /** @description A way out of an empty result. */
+        /** @description A suggested query to try after an empty result. */
         NextStep: {
-            /** @description What it shows, in the imperative. */
+            /** @description The suggestion, as an instruction to the user. */
             text: string;
-            /** @description Its profiles. */
+            /** @description A reference to the suggested profiles. */
             to: components["schemas"]["Destination"];
         };
-        /** @description Something that a person must know to read an answer correctly. */
+        /** @description A caveat that helps to interpret a result. */
         Note: {
-            /** @description For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
+            /** @description A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
             kind: string;
-            /** @description One or two sentences for people. */
+            /** @description The caveat in one or two sentences. */
             text: string;
         };
         /**
-         * @description Why a function that costs more is not blamed. `too_small`: The additional cost is below the bar. `replaced`: It is within callees that replace others, so their caller is judged instead. `constant_work`: The function costs each process what it did, and the load has fallen. `unclear_work`: The other functions disagree too much about the work. `not_lasting`: A part of the time does not show it. `moved`: Other functions have lost that cost. `outweighed`: The requests that it serves have saved as much elsewhere. `warm_up`: The program is still warming up. `noise`: Chance explains it. `faster_neighbour`: The one function that it is compared with may have become faster. `odd_process`: Too few processes show it. `all_alike`: All functions cost more alike. `other`: A later release knows this reason.
+         * @description Why a function that costs more is not blamed. `too_small`: The additional cost is below the reporting threshold. `replaced`: The additional cost is in new functions that replace old ones, as after a rename. The caller of the old and the new functions is judged instead. `constant_work`: The function costs the same per process as before, like a timer. Its share of the total rose only because the load fell. `unclear_work`: The growth may be due to more requests. The other functions changed too unevenly to estimate the change in traffic. `not_lasting`: The growth does not show throughout the candidate's time range. `moved`: The cost has moved here from other functions. `outweighed`: Other functions that serve the same requests became cheaper, which makes up for most of the growth. `warm_up`: The program is still warming up. `noise`: The growth is within the random variation. `faster_neighbour`: The traffic was estimated mostly from one other function. That function may have become faster, which would make this one only seem slower. `odd_process`: Too few processes show the growth. `all_alike`: All functions grew by about the same factor. `other`: A reason that was added in a newer version of Flamelake.
          * @enum {string}
          */
         Objection: "too_small" | "replaced" | "constant_work" | "unclear_work" | "not_lasting" | "moved" | "outweighed" | "warm_up" | "noise" | "faster_neighbour" | "odd_process" | "all_alike" | "other";
@@ -1261,30 +1261,30 @@ export interface components {
         Overview: {
             /** @description The costliest endpoints. */
             endpoints: components["schemas"]["LabelCosts"][];
-            /** @description The open findings of the service, whatever the range. */
+            /** @description The service's open findings: problems such as regressions and leaks that the background checks have detected. They do not depend on the requested range. */
             findings: components["schemas"]["Finding"][];
             /**
              * Format: int64
              * @description The start of the range that was read.
              */
             from_ms: number;
-            /** @description Each kind of measurement that the service sends. */
+            /** @description One entry for each kind of measurement that the service sends, such as CPU time or memory in use. */
             kinds: components["schemas"]["KindOverview"][];
-            /** @description What stands out in the range and is not a finding. Unlike findings, these are measured but not tested. */
+            /** @description Notable changes in the range, such as spikes, that are worth investigating. Unlike the entries of `findings`, they have not passed a statistical test. */
             leads: components["schemas"]["Lead"][];
-            /** @description How to turn on what the service does not send. */
+            /** @description Instructions for enabling the kinds of profile that the service does not send. */
             missing: components["schemas"]["MissingKind"][];
-            /** @description What a person must know to read the numbers correctly. */
+            /** @description Caveats that help to interpret the numbers. */
             notes: components["schemas"]["Note"][];
-            /** @description The costliest pods, or else instances or hosts. */
+            /** @description The costliest pods. If the profiles have no pod label, instances or hosts are listed instead. */
             pods: components["schemas"]["LabelCosts"][];
-            /** @description Its newest releases, with their verdicts. */
+            /** @description The newest releases of the service, each with the result of its regression check. */
             releases: components["schemas"]["Release"][];
             /** @description The value of `service_name`. */
             service: string;
             /**
              * Format: int64
-             * @description The end of that range.
+             * @description The end of the range that was read.
              */
             until_ms: number;
         };
@@ -1292,7 +1292,7 @@ export interface components {
         PackageRow: {
             /** @description The name of the package. */
             package: string;
-            /** @description The sum of the own costs of its functions. */
+            /** @description The sum of the self costs of the package's functions, which exclude their callees. */
             self: components["schemas"]["Amount"];
             /**
              * Format: uint
@@ -1301,62 +1301,62 @@ export interface components {
             services: number;
         };
         /**
-         * @description A part that a report has only on request.
+         * @description An optional part of a report, which is requested with the parameter `include`.
          * @enum {string}
          */
         Part: "series" | "sums" | "functions" | "function_series" | "packages" | "callers" | "callees" | "tree" | "lines" | "places";
         /** @description A line of source code. */
         Place: {
-            /** @description The path that the profile states. */
+            /** @description The path of the file, as recorded in the profile. */
             file: string;
             /**
              * Format: int64
-             * @description 0 if the profile states none.
+             * @description The line number, or 0 if the profile has none.
              */
             line: number;
         };
-        /** @description A function with its own cost. */
+        /** @description A function with its cost and its costliest source line. */
         PlacedFunction: {
-            /** @description Its name. */
+            /** @description The name of the function. */
             function: string;
-            /** @description Its costliest line. */
+            /** @description The costliest line of the function. */
             place: components["schemas"]["Place"] | null;
-            /** @description `value` for people. */
+            /** @description `value` formatted for display. */
             text: string;
             /**
              * Format: double
-             * @description Its cost, in the unit of the reading.
+             * @description The cost of the function, in the same unit as the total of its measurement, such as cores.
              */
             value: number;
         };
-        /** @description What a tenant assumes that its machines cost. */
+        /** @description The prices of CPU time and memory that are assumed for a tenant. */
         Prices: {
             /**
              * Format: double
              * @description The price of one core for one hour. 0 means that CPU time has no price.
              */
             core_hour: number;
-            /** @description A code such as `USD`. */
+            /** @description The currency of the prices, as a code such as `USD`. */
             currency: string;
             /**
              * Format: double
              * @description The price of one GiB of memory for one hour. 0 means that memory has no price.
              */
             gib_hour: number;
-            /** @description The prices for people: `$0.0425 per core-hour`. Empty if nothing has a price. */
+            /** @description The prices formatted for display: `$0.0425 per core-hour`. Empty if nothing has a price. */
             text: string;
         };
         /**
-         * @description What became of the profiles. `refused`: The push failed. `dropped`: The push succeeded, but the profiles were not stored. `stored`: The profiles were stored, but not entirely as they were sent.
+         * @description Whether pushed profiles were refused, dropped or stored. `refused`: The push failed. `dropped`: The push succeeded, but the profiles were not stored. `stored`: The profiles were stored, but not entirely as they were sent.
          * @enum {string}
          */
         PushOutcome: "refused" | "dropped" | "stored";
-        /** @description Other parameters are ignored, as release 0.2.0 ignores this one. */
+        /** @description The parameters for creating or updating a tenant or token. Unknown parameters are ignored. Servers of release 0.2.0 also ignore the parameter `keep`. */
         PutParameters: {
-            /** @description Whether a tenant keeps what the body does not name, and a token its expiry. */
+            /** @description If true, updating a tenant keeps the current value of each setting that the request body omits. Updating a token keeps its expiry time. */
             keep?: boolean;
         };
-        /** @description What a selection or one of its groups amounts to. */
+        /** @description The rate, average or sum of all selected profiles, or of one group of them in a group-by query. */
         Reading: {
             /**
              * Format: double
@@ -1367,46 +1367,46 @@ export interface components {
             cost_per_year_text?: string;
             /**
              * Format: int64
-             * @description When the first profile began; 0 without profiles.
+             * @description When the first profile began, in Unix milliseconds. It is 0 if there are no profiles.
              */
             first_ms: number;
             /**
              * Format: int64
-             * @description When the last profile began; 0 without profiles.
+             * @description When the last profile began, in Unix milliseconds. It is 0 if there are no profiles.
              */
             last_ms: number;
-            /** @description What `value` is. */
+            /** @description Whether `value` is a rate, an average or a sum. */
             measure: components["schemas"]["Measure"];
             /**
              * Format: double
-             * @description The value of one process while it runs.
+             * @description The rate, average or sum per process. A rate counts only the time in which the process ran.
              */
             per_process: number;
             /**
              * Format: double
-             * @description How many processes ran at once during that time, on average.
+             * @description The average number of processes that ran at once during `seconds`.
              */
             processes: number;
             /**
              * Format: uint64
-             * @description Number of pushes, including those in which the group is absent.
+             * @description The number of pushed profiles. For a group, this includes the profiles of the group's processes that have no samples of the group.
              */
             profiles: number;
             /**
              * Format: double
-             * @description The time that these profiles cover.
+             * @description How many seconds of the range the profiles cover.
              */
             seconds: number;
             /**
              * Format: int64
-             * @description The exact sum of the stored values.
+             * @description The exact sum of the profiles' sample values, as they are stored.
              */
             sum: number;
-            /** @description `value` for people. */
+            /** @description `value` formatted for display. */
             text: string;
             /**
              * Format: double
-             * @description The value of all processes added up.
+             * @description The rate, average or sum of all processes added together. For example, it is 6 GiB if three processes each use 2 GiB on average.
              */
             together: number;
             /**
@@ -1414,53 +1414,53 @@ export interface components {
              * @description The number to show.
              */
             value: number;
-            /** @description Its unit, such as `cores`, `bytes/s` or `bytes`. */
+            /** @description The unit of `value`, such as `cores`, `bytes/s` or `bytes`. */
             value_unit: string;
         };
-        /** @description Which samples count. */
+        /** @description The parameters that restrict a query to some of the samples. */
         ReadingsParameters: {
-            /** @description The order of functions: `self` or `total`. */
+            /** @description Whether functions are sorted by their self value (`self`) or their total (`total`). */
             by?: string;
-            /** @description Functions from the root on. */
+            /** @description Keeps only the stacks that begin with these functions, starting at the root. */
             callSite?: string[];
             /**
              * Format: uint32
-             * @description The levels of `callers` and `callees`.
+             * @description Maximum number of levels in the trees of callers and callees, which you request with `include`.
              */
             depth?: number;
-            /** @description An hour before `until` by default. */
+            /** @description The start of the range. Default: an hour before `until`. */
             from?: string;
-            /** @description The exact names of the functions to list. `callers` and `lines` require one. Without one, `callees` is the whole tree. */
+            /** @description The exact names of the functions to list. You must name a function if you request `callers` or `lines` with `include`. If you request `callees` without naming a function, you get the whole call tree. */
             function?: string[];
             groupBy?: string[];
-            /** @description The parts of the report. They can also be separated by commas. */
+            /** @description The optional parts to include in the report. Repeat the parameter, or separate the parts with commas. */
             include?: components["schemas"]["Part"][];
             /**
              * Format: uint32
-             * @description The rows of each table: 100 by default, at most 100,000.
+             * @description Maximum number of rows in each table: 100 by default, at most 100,000.
              */
             limit?: number;
             /**
              * Format: uint32
-             * @description The nodes of `callers`, `callees` and `tree`. Like `depth`, it never changes a listed number.
+             * @description Maximum number of nodes in the trees that you request with `include`: `callers`, `callees` and `tree`. Like `depth`, this limit only omits nodes, and never changes the values of the listed nodes.
              */
             maxNodes?: number;
             profileId?: string[];
-            /** @description `type{selector}`. The type is an id, the name of a kind, or a part of an id. Without a type: the only kind, or else `cpu` or `wall`. */
+            /** @description The profiles to read, as `type{selector}`. The type is a profile type ID, a part of such an ID, or a short name such as `memory`. If you omit the type and only one kind of profile exists, that kind is used. Otherwise the default is `cpu` or `wall`. */
             query?: string;
-            /** @description An expression for their whole names, instead of `function`. */
+            /** @description A regular expression that must match the whole name of a function. Use it instead of `function`. */
             regex?: string;
-            /** @description Spans and traces give sums. */
+            /** @description Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates. */
             spanId?: string[];
-            /** @description Terms of a filter of stacks. The answer repeats it, so that a client can tell that it was applied. */
+            /** @description The terms of a stack filter. The response repeats the filter, so that a client can verify that it was applied. */
             stacks?: string[];
-            /** @description Seconds, or a duration such as `15s`. At most 11,000 steps, and 2,000,000 values in the series of groups or functions. */
+            /** @description The time between two points, in seconds or as a duration such as `15s`. A series may have at most 11,000 points. The series of all groups or functions may have at most 2,000,000 values together. */
             step?: string;
             traceId?: string[];
-            /** @description Now by default. */
+            /** @description The end of the range. Default: now. */
             until?: string;
         };
-        /** @description The proof of what a delete has removed, and of what it could not. */
+        /** @description The record of what a finished delete request has removed, and of what it could not remove. */
         Receipt: {
             /**
              * Format: uint64
@@ -1469,61 +1469,61 @@ export interface components {
             blocks: number;
             /**
              * Format: uint64
-             * @description The number of bytes by which these blocks shrank.
+             * @description The number of bytes by which the rewritten blocks shrank.
              */
             bytes: number;
             /**
              * Format: int64
-             * @description When no stored copy of the rows was left, in Unix milliseconds.
+             * @description When the last stored copy of the deleted profiles was removed, in Unix milliseconds.
              */
             done_at_ms: number;
             /** Format: uint32 */
             format: number;
             id: string;
-            /** @description Sentences on all that is still stored: what `remaining` names, and copies that the object store retains. */
+            /** @description A description of everything that is still stored: the data in `remaining`, and copies that the object store retains. */
             kept?: string | null;
             /** Format: uint64 */
             profiles: number;
-            /** @description What can match, but could not be removed. */
+            /** @description Data that may match the delete request, but could not be removed. */
             remaining?: components["schemas"]["Remaining"] | null;
             /**
              * Format: int64
-             * @description When the delete was accepted, in Unix milliseconds.
+             * @description When the delete request was accepted, in Unix milliseconds.
              */
             requested_at_ms: number;
             /**
              * Format: int64
-             * @description The time from which queries no longer returned matching rows, in Unix milliseconds.
+             * @description The time from which queries no longer returned the deleted profiles, in Unix milliseconds.
              */
             rewritten_at_ms: number;
             /** Format: uint64 */
             samples: number;
         };
-        /** @description Profiles that were not stored as they were sent. */
+        /** @description One case in which pushed profiles were refused, dropped or changed. */
         Refusal: {
             /** Format: uint64 */
             bytes: number;
             message: string;
             /** Format: uint64 */
             profiles: number;
-            /** @description That of the metric `flamelake_discarded_profiles_total`. */
+            /** @description The reason, as in the metric `flamelake_discarded_profiles_total`. */
             reason: string;
             service_name: string;
             /** Format: int64 */
             time_ms: number;
         };
         RefusalList: {
-            /** @description The last 100, newest first. */
+            /** @description The last 100 cases in which profiles were refused, dropped or changed, newest first. */
             discarded: components["schemas"]["Refusal"][];
             /**
              * Format: uint
-             * @description How many distributors did not answer, so that their part is missing.
+             * @description The number of distributors that did not respond. Their refusals are missing from the lists.
              */
             distributors_missing?: number;
-            /** @description Those of the last hour by service and reason, newest first. */
+            /** @description The refusals of the last hour, summarised by service and reason, newest first. */
             recent: components["schemas"]["RefusalSummary"][];
         };
-        /** @description The recent refusals of one service for one reason, with the time and message of the latest. */
+        /** @description A summary of one service's recently refused profiles that have the same reason. The time and the message are those of the latest refusal. */
         RefusalSummary: {
             message: string;
             outcome: components["schemas"]["PushOutcome"];
@@ -1531,7 +1531,7 @@ export interface components {
             profiles: number;
             reason: string;
             remedy: string;
-            /** @description Empty if the server could not tell. */
+            /** @description The service that sent the profiles. Empty if the server could not determine it. */
             service_name: string;
             /** Format: int64 */
             time_ms: number;
@@ -1546,17 +1546,17 @@ export interface components {
             tenant: string;
             token: string;
         };
-        /** @description A new value of a service's version label. */
+        /** @description A release of a service, which is detected as a new value of its version label. */
         Release: {
             /** @description The verdict in each environment that the release has reached. */
             environments: components["schemas"]["EnvironmentVerdict"][];
-            /** @description The two sides of the comparison, if there was one. They read the first of `profile_types`. */
+            /** @description The selectors and time ranges of the baseline and the candidate, if they were compared. They apply to the first of `profile_types`. */
             evidence: components["schemas"]["Evidence"] | null;
             /** @description The regression, if the verdict is `fail`. */
             finding: components["schemas"]["Finding"] | null;
-            /** @description The verdict for a pull request. It is only filled if the request names a version. */
+            /** @description The verdict in Markdown, for a comment on a pull request. It is only filled if the request names a version. */
             markdown: string;
-            /** @description The version that it was compared with. Empty if it was not compared. */
+            /** @description The version that this release was compared with. Empty if it was not compared. */
             previous_version: string;
             /** @description The IDs of the profile types that were compared. */
             profile_types: string[];
@@ -1566,37 +1566,37 @@ export interface components {
             service: string;
             /**
              * Format: int64
-             * @description When its first profile was taken.
+             * @description When the release's first profile was taken.
              */
             since_ms: number;
-            /** @description Its tenant, if the list is that of several. */
+            /** @description The tenant of the release. It is set only if the request names several tenants. */
             tenant?: string;
-            /** @description What the server says about it. */
+            /** @description The verdict on the release across all environments. */
             verdict: components["schemas"]["Verdict"];
             /** @description The value of the version label. */
             version: string;
             /** @description The name of the version label. */
             version_label: string;
         };
-        /** @description A regression with the function that explains it best, or the pass of a release. */
+        /** @description The verdict on the candidate of a comparison. It fails if there is a regression, and then names the function that explains it best. It passes if the candidate is a new version without regressions. */
         ReleaseJudgement: {
-            /** @description What it costs, as the rest of a sentence that begins with the function. */
+            /** @description A description of the additional cost, written to follow the name of the function in a sentence. */
             detail: string;
-            /** @description The functions of `Comparison::excused`. */
+            /** @description The names of the functions that cost more but are not regressions. `Comparison::excused` gives the reasons. */
             explained: string[];
-            /** @description What is behind it. */
+            /** @description The likely cause of the additional cost. */
             explanation: components["schemas"]["Explanation"];
-            /** @description The function that best explains the regression. Empty after a pass. */
+            /** @description The function that best explains the regression. Empty if the verdict is `pass`. */
             function: string;
             /**
              * Format: double
-             * @description Its additional cost as a fraction of the baseline's total.
+             * @description The additional cost as a fraction of the baseline's total.
              */
             growth: number;
             /** @description `pass` or `fail`. */
             verdict: components["schemas"]["Verdict"];
         };
-        /** @description The answer of `GET /api/v1/releases?service=&version=&limit=`.  If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is `pending`, or `not_judged` if the service has no version label or is not watched. */
+        /** @description The response of `GET /api/v1/releases?service=&version=&limit=`.  If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is `pending`, or `not_judged` if the service has no version label or is not watched. */
         ReleaseList: {
             /** @description The newest release comes first. */
             releases: components["schemas"]["Release"][];
@@ -1606,11 +1606,11 @@ export interface components {
              */
             total: number;
         };
-        /** @description What can match a delete, but is still stored and shown by queries. */
+        /** @description Data that may match a delete request, but is still stored and returned by queries. */
         Remaining: {
             /** @description Sentences that say what was kept and why. */
             reason: string;
-            /** @description The hourly sums that were kept, if any. */
+            /** @description A second delete request that would remove the hourly sums which this request kept. An hourly sum combines an hour of profiles from many processes. The field is absent if no hourly sums were kept. */
             whole_hours?: components["schemas"]["WholeHours"] | null;
         };
         Removal: {
@@ -1622,90 +1622,90 @@ export interface components {
             erase_at_ms: number;
             /**
              * Format: int64
-             * @description The grace period that was last requested. Requesting it again changes nothing.
+             * @description The grace period that was last requested: the time in milliseconds during which the removal can be undone. Requesting the same period again does not move the deadline.
              */
             grace_ms: number | null;
-            /** @description A note on what the object store itself still retains. */
+            /** @description A note about copies of the tenant's data that the object store still retains after Flamelake has deleted the objects. */
             kept: string | null;
             /**
              * Format: uint
-             * @description Set when the logs are purged and the usage is final. Only then are objects deleted.
+             * @description The number of the tenant's objects to delete from the bucket. It is set just before the deletion starts. By then, the tenant's data has been purged from the write-ahead logs, and its usage is final.
              */
             objects: number | null;
             /** Format: int64 */
             requested_at_ms: number;
             requested_by: string;
-            /** @description Whether undoing the removal leaves the tenant suspended. */
+            /** @description Whether the tenant was suspended before its removal was requested. If so, undoing the removal leaves it suspended. */
             was_suspended: boolean;
         };
         Repair: {
-            /** @description The damage, if there was any. */
+            /** @description A description of the damage that was repaired, if there was any. */
             repaired: string | null;
         };
         /** @description The response of `/api/v1/readings`. */
         Report: {
-            /** @description The function and its callees, in preorder. Without a function, it is the whole tree below a root named `total`. */
+            /** @description The requested function and the tree of its callees, as rows in preorder. If the request names no function, it is the whole call tree below a root named `total`. */
             callees: components["schemas"]["CallRow"][];
-            /** @description The function and its callers, in preorder. Empty if the function has no cost. */
+            /** @description The requested function and the tree of its callers, as rows in preorder. Empty if the function has no cost. */
             callers: components["schemas"]["CallRow"][];
             /**
              * Format: int64
-             * @description The start of the range that was read, after limits.
+             * @description The start of the range that was read, after the tenant's limits were applied.
              */
             from_ms: number;
             /** @description The functions, costliest first. */
             functions: components["schemas"]["FunctionRow"][];
             /**
              * Format: uint
-             * @description The number of functions before the limit was applied.
+             * @description The number of functions that were found. `functions` has fewer rows if the request limits their number.
              */
             functions_found: number;
-            /** @description The groups, largest value first. */
+            /** @description One row for each combination of values of the `groupBy` labels, largest value first. */
             groups: components["schemas"]["GroupRow"][];
             /**
              * Format: uint
-             * @description The number of groups before the limit was applied.
+             * @description The number of groups that were found. `groups` has fewer rows if the request limits their number.
              */
             groups_found: number;
-            /** @description The lines of the function, by file and line. */
+            /** @description The cost of each source line of the requested function, sorted by file and line. */
             lines?: components["schemas"]["LineRow"][];
-            /** @description What a person must know to read the numbers correctly. */
+            /** @description Caveats that help to interpret the numbers. */
             notes: components["schemas"]["Note"][];
             /** @description The packages, costliest first. */
             packages: components["schemas"]["PackageRow"][];
             /**
              * Format: uint
-             * @description The number of packages before the limit was applied.
+             * @description The number of packages that were found. `packages` has fewer rows if the request limits their number.
              */
             packages_found: number;
-            /** @description The costliest line of each function, by its name. */
+            /** @description The costliest source line of each function, keyed by the function's name. */
             places?: {
                 [key: string]: components["schemas"]["Place"];
             };
             /** @description The prices that the costs per year assume. `null` if the measurement has no price. */
             prices?: components["schemas"]["Prices"] | null;
-            /** @description The IDs of the stored types that were read. Empty if a name for people matched no profiles. */
+            /** @description The IDs of the profile types that were read. Empty if the requested kind of measurement, such as `memory`, matched no profiles. */
             profile_types: string[];
             /** @description The value of the selection from each timestamp until `step_ms` later, or `null` for a step without profiles. */
             series: (number | null)[];
-            /** @description The filter of stacks of the request. A client checks it, because earlier releases ignore the parameter. */
+            /** @description The stack filter of the request. Clients use it to verify that the filter was applied, because older servers ignore the parameter. */
             stacks?: string;
             /**
              * Format: int64
-             * @description The length of a step. It is 0 if no series was requested.
+             * @description The duration of one time step of `series`, in milliseconds. It is 0 if no series was requested.
              */
             step_ms: number;
             /** @description The sum of the profiles that start in each step, or `null` for a step without profiles. */
             sums?: (number | null)[];
-            /** @description The start of each step. */
+            /** @description The start of each time step of `series`, in Unix milliseconds. */
             timestamps: number[];
-            /** @description The reading of the whole selection. */
+            /** @description The rate, average or sum of all selected profiles. */
             total: components["schemas"]["Reading"];
             /** @description The flame graph. */
             tree?: components["schemas"]["ScaledTree"] | null;
             /** @description The unit of all sums. */
             unit: string;
-            /** @description The binaries whose frames are addresses for want of debug information, costliest first. They come with the functions. */
+            /** @description The binaries whose frames are only addresses because debug information is missing, costliest first. They are included if functions are requested. */
             unnamed_binaries?: components["schemas"]["BinaryRow"][];
             /**
              * Format: int64
@@ -1713,18 +1713,18 @@ export interface components {
              */
             until_ms: number;
         };
-        /** @description A moment at which a process lost what it had kept. */
+        /** @description A restart of a process, inferred from a sudden drop in its memory or goroutines. */
         Restart: {
             /**
              * Format: int64
-             * @description When the new life began.
+             * @description When the process restarted.
              */
             at_ms: number;
-            /** @description The values of the evidence's `process_labels`, joined by `/`. */
+            /** @description The name of the process that restarted. It consists of the values of the labels in `process_labels`, joined by `/`. */
             process: string;
         };
         RevokeParameters: {
-            /** @description All tenants of the token, with commas. It chooses among tokens of the same name. */
+            /** @description Identifies the token to revoke if several tokens have the same name. Give the complete list of tenants that the token may access, separated by commas. */
             tenants?: string | null;
         };
         /** @description The members of a cluster. */
@@ -1743,16 +1743,16 @@ export interface components {
          * @enum {string}
          */
         RuntimeWork: "garbage_collection" | "compilation" | "locks";
-        /** @description How the cost of a function changed for the same work. */
+        /** @description How the cost of a function changed for the same work, that is, after correcting for more or fewer requests. */
         SameWork: {
-            /** @description Its cost in the candidate at the baseline's work, for people. */
+            /** @description What the function would cost in the candidate with as many requests as in the baseline, formatted for display. */
             after: string;
             /**
              * Format: double
-             * @description The change in the comparison's `value_unit`.
+             * @description The change as an absolute amount, in the comparison's `value_unit`.
              */
             amount: number;
-            /** @description The function's cost in the baseline, for people. */
+            /** @description The function's cost in the baseline, formatted for display. */
             before: string;
             /**
              * Format: double
@@ -1761,12 +1761,12 @@ export interface components {
             change: number;
             /**
              * Format: double
-             * @description Upper bound of that interval. Without a test, both bounds equal `change`.
+             * @description Upper bound of the confidence interval of `change`. Without a test, both bounds equal `change`.
              */
             high: number;
             /**
              * Format: double
-             * @description Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
+             * @description Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many functions at once.
              */
             low: number;
             /**
@@ -1774,23 +1774,23 @@ export interface components {
              * @description The change as a fraction of the function's cost in the baseline, or `null` if it had none.
              */
             relative: number | null;
-            /** @description `amount` for people, with its sign. */
+            /** @description `amount` formatted for display, with its sign. */
             text: string;
         };
-        /** @description Which samples count. */
+        /** @description The parameters that restrict a query to some of the samples. */
         SampleParameters: {
-            /** @description Functions from the root on. */
+            /** @description Keeps only the stacks that begin with these functions, starting at the root. */
             callSite?: string[];
             profileId?: string[];
-            /** @description Spans and traces give sums. */
+            /** @description Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates. */
             spanId?: string[];
-            /** @description Terms of a filter of stacks. The answer repeats it, so that a client can tell that it was applied. */
+            /** @description The terms of a stack filter. The response repeats the filter, so that a client can verify that it was applied. */
             stacks?: string[];
             traceId?: string[];
         };
-        /** @description A flame graph that is weighted like the tables. */
+        /** @description A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show. */
         ScaledTree: {
-            /** @description The bars. */
+            /** @description The bars of the flame graph. */
             flamebearer: components["schemas"]["Flamebearer"];
             /**
              * Format: double
@@ -1802,16 +1802,16 @@ export interface components {
         Scope: {
             /**
              * Format: int64
-             * @description Start of the range.
+             * @description The start of the time range, in Unix milliseconds.
              */
             from_ms: number;
-            /** @description What people call these profiles, such as `1.41.0`, `early` or `peers`. */
+            /** @description A display name for these profiles, such as `1.41.0`, `early` or `peers`. */
             name: string;
             /** @description A label selector, such as `{service_name="checkout",version="1.42.0"}`. */
             selector: string;
             /**
              * Format: int64
-             * @description End of the range.
+             * @description The end of the time range, in Unix milliseconds.
              */
             until_ms: number;
         };
@@ -1827,7 +1827,7 @@ export interface components {
         Session: {
             /**
              * Format: uint64
-             * @description In seconds.
+             * @description The lifetime of the session's token in seconds.
              */
             expires_in: number;
             token: string;
@@ -1839,61 +1839,61 @@ export interface components {
         ShutdownStatus: {
             prepared: boolean;
         };
-        /** @description One side of a comparison. */
+        /** @description The totals of the baseline or of the candidate of a comparison. */
         Side: {
-            /** @description What people call the side, such as its version. It may be empty. */
+            /** @description The name under which the baseline or the candidate is displayed, such as its version. It may be empty. */
             name: string;
             /**
              * Format: uint
              * @description Number of profiles.
              */
             profiles: number;
-            /** @description The rate or average of the side. */
+            /** @description The cost of these profiles as a rate (such as CPU cores) or as an average (such as bytes in use). */
             reading: components["schemas"]["Reading"];
-            /** @description `value` for people. */
+            /** @description `value` formatted for display. */
             text: string;
             /**
              * Format: int64
-             * @description Wrapping sum of all values.
+             * @description The sum of all sample values. It wraps around on overflow.
              */
             total: number;
             /**
              * Format: double
-             * @description The number that was compared: that of `reading`, or its part per process or per profile.
+             * @description The cost that was compared. It is that of all processes together, unless the comparison has `per_process` or `per_profile` set.
              */
             value: number;
         };
-        /** @description One set of profiles. */
+        /** @description Selects the profiles of either the baseline or the candidate of a comparison. */
         SideRequest: {
             from: components["schemas"]["Moment"];
-            /** @description Later ranges of the same side, without overlap, at most 400 in all. The limit on a query's length applies to each range, so a longer period can be compared in pieces. */
+            /** @description Further time ranges to include, after the one given by `from` and `until`. Ranges must not overlap, and at most 400 are allowed in all. The limit on a query's length applies to each range separately, so you can compare a longer period in pieces. */
             more?: components["schemas"]["TimeRange"][];
-            /** @description Replaces the request's type for this side. It must have the same unit. */
+            /** @description Overrides the request's `profile_type` for only the baseline or only the candidate. Both profile types must have the same unit. */
             profile_type?: string | null;
             /** @description A label selector such as `{version="1"}`. Empty selects all profiles. */
             query?: string;
-            /** @description Defaults to now. */
+            /** @description The end of the range. Default: now. */
             until?: components["schemas"]["Moment"] | null;
         };
-        /** @description The largest growth that is not a proven regression. */
+        /** @description The largest growth of a function's cost that may be a regression, but that the profiles do not prove to be one. */
         Suspicion: {
-            /** @description What is behind it. */
+            /** @description The likely cause of the growth. */
             explanation: components["schemas"]["Explanation"];
-            /** @description The function that has it. */
+            /** @description The function whose cost grew. */
             function: string;
             /**
              * Format: double
-             * @description The growth as a fraction of the baseline's total: for the same work, or as measured if `work_change` is `null`.
+             * @description The growth as a fraction of the baseline's total cost. It is corrected for more or fewer requests, unless the comparison's `work_change` is `null`.
              */
             growth: number;
             /** @description Whether there were enough profiles for a test. */
             is_tested: boolean;
             /**
              * Format: double
-             * @description After a test: about how many times as many profiles would decide. `null` if more profiles would not help.
+             * @description How many times as many profiles would be needed to confirm or dismiss the growth. `null` if the growth was not tested, or if more profiles would not help.
              */
             profiles_factor: number | null;
-            /** @description The growth for people. */
+            /** @description The growth formatted for display. */
             text: string;
         };
         Tenant: {
@@ -1901,12 +1901,12 @@ export interface components {
             bytes_today: number;
             /**
              * Format: int64
-             * @description How long a removal can still be undone, by the server's clock.
+             * @description The milliseconds that remain until the tenant's removal can no longer be undone, by the server's clock.
              */
             grace_left_ms: number | null;
             /**
              * Format: uint64
-             * @description How many removed tenants have had this name before.
+             * @description How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
              */
             life: number;
             limits: components["schemas"]["Limit"][];
@@ -1916,11 +1916,11 @@ export interface components {
             profiles_today: number;
             /** Format: uint64 */
             queries_today: number;
-            /** @description The reason of a refusal in the last minutes, or empty. */
+            /** @description The reason why a push was refused in the last few minutes, or empty. */
             refused_now: string;
             /** Format: uint64 */
             refused_today: number;
-            /** @description Once the tenant is removed, this is the receipt. */
+            /** @description The status of the tenant's removal. After the removal has finished, this field still records what was deleted. */
             removal: components["schemas"]["Removal"] | null;
             /** Format: uint64 */
             retention_seconds: number;
@@ -1934,7 +1934,7 @@ export interface components {
             tenants: components["schemas"]["TenantRow"][];
         };
         TenantPatch: {
-            /** @description By the names that they have under `overrides`. `null` removes a limit. */
+            /** @description The limits to change, keyed by their names in the configuration section `overrides`. `null` removes a limit. */
             limits?: {
                 [key: string]: unknown;
             };
@@ -1945,7 +1945,7 @@ export interface components {
             bytes_today: number;
             /**
              * Format: uint64
-             * @description How many removed tenants have had this name before.
+             * @description How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
              */
             life: number;
             /** Format: uint64 */
@@ -1954,11 +1954,11 @@ export interface components {
             profiles_today: number;
             /** Format: uint64 */
             queries_today: number;
-            /** @description The reason of a refusal in the last minutes, or empty. */
+            /** @description The reason why a push was refused in the last few minutes, or empty. */
             refused_now: string;
             /** Format: uint64 */
             refused_today: number;
-            /** @description Once the tenant is removed, this is the receipt. */
+            /** @description The status of the tenant's removal. After the removal has finished, this field still records what was deleted. */
             removal: components["schemas"]["Removal"] | null;
             /** Format: uint64 */
             retention_seconds: number;
@@ -1969,7 +1969,7 @@ export interface components {
             title: string;
         };
         /**
-         * @description Ordered by how far a tenant is from working. `removing`: The removal can still be undone.
+         * @description The state of a tenant, ordered from fully working to removed. `removing`: The tenant is scheduled for removal, which can still be undone.
          * @enum {string}
          */
         TenantState: "active" | "suspended" | "erasing" | "removed" | "removing";
@@ -1986,7 +1986,7 @@ export interface components {
             /** Format: int64 */
             revoked_at_ms?: number | null;
             rights: string[];
-            /** @description `api` or `file`. */
+            /** @description Where the token is defined: `api` or `file`. */
             source: string;
             /** @description `valid`, `expired` or `revoked`. */
             state: string;
@@ -1998,15 +1998,15 @@ export interface components {
         TokenRequest: {
             /** Format: int64 */
             expires_at_ms?: number | null;
-            /** @description `push`, `query`, `delete`, `write-settings` or `admin`. */
+            /** @description The rights of the token: `push`, `query`, `delete`, `write-settings` or `admin`. */
             rights: string[];
-            /** @description Given if the caller has generated the token itself. */
+            /** @description The SHA-256 hash of the token, if the caller has generated the token itself. */
             sha256?: string | null;
-            /** @description `*` stands for all. */
+            /** @description The tenants that the token may access. `*` means all tenants. */
             tenants: string[];
         };
         /**
-         * @description What a kind of measurement is about, in the order of an overview. `cpu`: Time on a CPU. `waiting`: Any other time: locks, channels, input and output, or wall-clock time. `allocations`: Memory that was allocated. `memory`: Memory in use. `goroutines`: The number of goroutines. `other`: Anything else.
+         * @description The category of a kind of measurement. An overview lists the topics in this order. `cpu`: Time on a CPU. `waiting`: Any other time: locks, channels, input and output, or wall-clock time. `allocations`: Memory that was allocated. `memory`: Memory in use. `goroutines`: The number of goroutines. `other`: Anything else.
          * @enum {string}
          */
         Topic: "cpu" | "waiting" | "allocations" | "memory" | "goroutines" | "other";
@@ -2019,74 +2019,74 @@ export interface components {
              * @description When the first profile with such samples began.
              */
             first_ms: number;
-            /** @description The costliest own functions. */
+            /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. */
             functions: components["schemas"]["PlacedFunction"][];
-            /** @description Their pod. It can be empty. */
+            /** @description The pod in which the samples were taken. It can be empty. */
             pod: string;
-            /** @description Their span. It can be empty. */
+            /** @description The span to which the samples belong. It can be empty. */
             span_id: string;
-            /** @description The sum of the samples for people. */
+            /** @description The sum of the samples, formatted for display. */
             text: string;
-            /** @description The name of the kind for people. */
+            /** @description The display name of the kind of measurement. */
             title: string;
-            /** @description The samples. */
+            /** @description A reference to the profiles with these samples. */
             to: components["schemas"]["Destination"];
         };
         /** @description The response of `/api/v1/traces`. */
         TraceReport: {
-            /** @description Those of these services that do not record waiting. */
+            /** @description The services among those examined that do not record waiting time. */
             missing: components["schemas"]["MissingKind"][];
-            /** @description What a person must know to read the result correctly. */
+            /** @description Caveats that help to interpret the result. */
             notes: components["schemas"]["Note"][];
-            /** @description Its samples, by service and kind of measurement. CPU time comes first, and within it the largest. */
+            /** @description The samples of the request, with one entry per service and kind of measurement. Entries for CPU time come first. Within a kind, the largest entry comes first. */
             parts: components["schemas"]["TracePart"][];
-            /** @description The span that was asked for. Empty for a trace. */
+            /** @description The requested span. Empty if a trace was requested. */
             span_id: string;
-            /** @description What was found, or why nothing was. */
+            /** @description A summary of the samples, or the reason why none were found. */
             summary: string;
-            /** @description The trace that was asked for, or that of the span. Empty if it is unknown. */
+            /** @description The requested trace, or the trace of the requested span. Empty if it is unknown. */
             trace_id: string;
-            /** @description What its pods waited for at that moment. Without samples, what services waited for in the whole range. */
+            /** @description What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the services waited for in the whole range. */
             waits: components["schemas"]["Lead"][];
         };
         /** @description A function that could not be tested because there are too few profiles. */
         UntestedFunction: {
             /**
              * Format: double
-             * @description Share before.
+             * @description The function's share of the baseline's total.
              */
             baseline: number;
             /**
              * Format: double
-             * @description Share after.
+             * @description The function's share of the candidate's total.
              */
             candidate: number;
             /** @description Name of the function. */
             function: string;
             /** @description A sentence that explains why the function was not tested. */
             reason: string;
-            /** @description Its change, which may be chance. */
+            /** @description The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance. */
             same_work: components["schemas"]["SameWork"];
         };
         UsageReport: {
-            /** @description Only if one tenant was asked for. */
+            /** @description The tenant's limits. They are included only if the request names one tenant. */
             limits?: components["schemas"]["Limit"][] | null;
             month: string;
             rows: components["schemas"]["UsageRow"][];
         };
-        /** @description The work for one service. Work that belongs to no single service has the empty name. */
+        /** @description The usage counters of one service. Usage that belongs to no single service is listed under an empty service name. */
         UsageRow: {
             /**
              * Format: uint64
-             * @description Their size without compression.
+             * @description The uncompressed size of the acknowledged profiles.
              */
             bytes: number;
             day?: string | null;
-            /** @description Whether the row is that of a removed tenant whose name another one has now. */
+            /** @description Whether the row belongs to a removed tenant whose name is now used by a new tenant. */
             is_earlier_life: boolean;
-            /** @description Whether `profiles` includes pushes that have not been counted in blocks, or whose block is damaged. */
+            /** @description Whether `profiles` is an estimate. It is an estimate if some pushes have not yet been counted in stored blocks, or if their block is damaged. */
             is_estimate: boolean;
-            /** @description When and why a push last failed. */
+            /** @description The time and the reason of the most recent push that was refused. */
             last_refusal?: [
                 [
                     number,
@@ -2099,27 +2099,27 @@ export interface components {
             ] | null;
             /**
              * Format: uint64
-             * @description How many removed tenants had this name before.
+             * @description How many earlier tenants had this name and were removed. 0 for the first tenant with this name.
              */
             life: number;
             /**
              * Format: uint64
-             * @description Acknowledged profiles, including repetitions.
+             * @description The number of acknowledged profiles, including those that were sent more than once.
              */
             profiles: number;
             /**
              * Format: uint64
-             * @description Queries of clients.
+             * @description The number of queries from clients.
              */
             queries: number;
             /**
              * Format: uint64
-             * @description The time that they took.
+             * @description The total duration of the queries.
              */
             query_ms: number;
             /**
              * Format: uint64
-             * @description The stored samples and profiles that they read.
+             * @description The number of stored samples and profiles that the queries read.
              */
             query_rows: number;
             /** @description Profiles that were not stored, by reason. */
@@ -2129,24 +2129,24 @@ export interface components {
             service?: string | null;
             /**
              * Format: uint64
-             * @description The sum of the stored bytes of all days.
+             * @description The stored bytes of each day, added up over the days. For example, 10 GB that are stored for 3 days count as 30 GB-days.
              */
             stored_byte_days: number;
             /**
              * Format: uint64
-             * @description At the last count.
+             * @description The size of the stored data when it was last measured.
              */
             stored_bytes: number;
             tenant: string;
         };
         /**
-         * @description What the server says about a release. `pending`: The release has too few profiles so far. Every other verdict is final, unless the range is judged again or the release reaches another environment. `pass`: No function costs clearly more for the same work. `fail`: The release has a regression. `not_judged`: The release cannot be compared with the version before it.
+         * @description The result of checking a release for regressions. `pending`: The release does not have enough profiles for a verdict yet. This is the only provisional verdict. Any other verdict changes only if the time range is checked again, or if the release reaches another environment. `pass`: No function costs clearly more than before, after correcting for more or fewer requests. `fail`: The release has a regression. `not_judged`: The release cannot be compared with the version before it.
          * @enum {string}
          */
         Verdict: "pending" | "pass" | "fail" | "not_judged";
-        /** @description One kind of waste in one service. */
+        /** @description One well-known way in which a service wastes CPU time, such as compiling regular expressions repeatedly. */
         Waste: {
-            /** @description The nearest callers in the service's own code, costliest first. Empty if the profiles show none. */
+            /** @description The functions of the service's own code (not libraries) that are closest to the wasteful calls, costliest first. Empty if the profiles show none. */
             callers: components["schemas"]["Caller"][];
             /**
              * Format: double
@@ -2155,26 +2155,26 @@ export interface components {
             cores: number;
             /** @description The costliest function of the runtime or library that the rule matched. A flame graph can be searched for it. */
             function: string;
-            /** @description What to do about it, in two sentences. */
+            /** @description How to fix the waste, in two sentences. */
             remedy: string;
             /** @description The name of the rule, which never changes: `regexp-compile`. */
             rule: string;
             /**
              * Format: double
-             * @description Their part of the service's CPU time, from 0 to 1.
+             * @description The share of the matched functions in the service's CPU time, from 0 to 1.
              */
             share: number;
-            /** @description What happens, as the rest of a sentence that starts with the service: `compiles regular expressions`. */
+            /** @description What the service does, as a phrase that follows the service's name: `compiles regular expressions`. */
             title: string;
         };
-        /** @description The selector and the range of a delete that removes the kept sums, including their profiles that the first delete did not mean. */
+        /** @description The selector and the time range for a second delete request, which removes the hourly sums that the first request kept. An hourly sum combines an hour of profiles from many processes. Removing it therefore also removes data that the first request did not match. */
         WholeHours: {
             /**
              * Format: int64
              * @description The inclusive end in Unix milliseconds.
              */
             end: number;
-            /** @description It matches only hourly sums. */
+            /** @description A label selector that matches only hourly sums, and no individual profiles. An hourly sum combines an hour of profiles from many processes. */
             selector: string;
             /**
              * Format: int64
@@ -2182,21 +2182,21 @@ export interface components {
              */
             start: number;
         };
-        /** @description An estimate of the change of work, from the functions that changed alike. */
+        /** @description An estimate of how many more or fewer requests or jobs the candidate handled than the baseline. It is derived from the functions whose costs all changed by the same factor. */
         WorkChange: {
             /**
              * Format: double
-             * @description The estimate, as a fraction of the baseline's work.
+             * @description The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
              */
             change: number;
             /**
              * Format: double
-             * @description Upper bound of that interval.
+             * @description Upper bound of the confidence interval of `change`.
              */
             high: number;
             /**
              * Format: double
-             * @description Lower bound of its confidence interval, which allows for machines that differ in speed.
+             * @description Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
              */
             low: number;
         };

@@ -116,6 +116,7 @@ pub struct UntestedFunction {
 
 /// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "FunctionShares")]
 pub struct FunctionSharesOfTotalCost {
     /// Name of the function.
     pub function: String,
