@@ -80,7 +80,7 @@ fn time_comes_through_the_clock() {
         // Unit tests are at the end of a file, and are exempt too.
         let code = text.split("#[cfg(test)]").next().unwrap_or_default();
         let lines = code.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//"));
-        let found = lines.filter(|(_, line)| banned.iter().any(|call| line.contains(call)));
+        let found = lines.filter(|(_, line)| banned.iter().any(|call| starts_word(line, call)));
         wrong.extend(found.map(|(number, line)| format!("{name}:{}: {}", number + 1, line.trim())));
     }
     report("these lines read the system clock: use a runtime::clock::Clock instead", &wrong);
