@@ -8,7 +8,7 @@
 //! - To store an intermediate result, a query evicts only entries that have not been used since the query began. If its results do not all
 //!   fit, the first ones stay and the later ones are not cached. Plain LRU would evict each entry just before the next refresh needs it.
 //! - A *final* result, such as the answer for four weeks, outlasts the intermediate results of single blocks. Otherwise the blocks at the
-//!   ends of a moving range, which are summed anew for each refresh, would push it out of a small cache.
+//!   ends of a moving range, which are summed again for each refresh, would push it out of a small cache.
 
 use std::any::{Any, TypeId};
 use std::collections::{BTreeMap, HashMap};
