@@ -73,4 +73,5 @@ pub use repair::CatalogVerification;
 pub use state::{CatalogState, InvalidCommit};
 pub use store::CatalogStore;
 pub use sweep::GarbageCollectionReport;
+pub use watermarks::RESTORE_LOG_PREFIX;
 pub use write::CatalogCommitOutcome;

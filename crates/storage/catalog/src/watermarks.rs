@@ -8,6 +8,9 @@ use flamelake_model::TenantId;
 
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
+/// How the names of the write-ahead logs begin that a restore from a backup invents for its blocks. Ingester names cannot contain `@`.
+pub const RESTORE_LOG_PREFIX: &str = "@restore";
+
 impl CatalogStore {
     /// Makes the catalog forget how far the write-ahead logs of departed ingesters were flushed. An ingester has departed if it is not in
     /// `cluster_member_names`. A log is forgotten only when the bucket has no segment of it, and the catalog has no block with its rows.
@@ -24,6 +27,9 @@ impl CatalogStore {
     ) -> Result<(), CatalogError> {
         let mut logs: BTreeSet<&str> = state.covered.keys().map(String::as_str).collect();
         logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !cluster_member_names.contains(ingester)));
+        // A restore is never a member of the cluster, so its absence does not show that it has ended. It may be about to commit a block that
+        // continues its log, and that commit would fail if the log were forgotten now.
+        logs.retain(|log| !log.starts_with(RESTORE_LOG_PREFIX));
         for range in state.blocks.values().flat_map(|meta| &meta.log_ranges).chain(&state.lost) {
             logs.remove(range.log.as_str());
         }

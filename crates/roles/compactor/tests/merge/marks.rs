@@ -68,6 +68,23 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
 }
 
 #[tokio::test]
+async fn a_restore_can_continue_its_log_after_all_its_blocks_have_expired() {
+    let world = World::new(1 << 30);
+    let restore_log = format!("{}d/A", flamelake_catalog::RESTORE_LOG_PREFIX);
+    let covered = [(restore_log.clone(), (0, 1)), ("gone/A".to_owned(), (0, 5))].into();
+    world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
+    world
+        .catalog
+        .forget_flush_positions_of_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .await
+        .unwrap();
+    let state = world.state().await;
+    assert_eq!(state.last_flushed_segment("gone/A"), 0);
+    let next = Commit { covered: [(restore_log, (1, 2))].into(), ..Commit::default() };
+    assert_eq!(state.check_commit(&next), Ok(()));
+}
+
+#[tokio::test]
 async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expired() {
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();

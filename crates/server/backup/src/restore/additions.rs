@@ -15,7 +15,7 @@ use flamelake_admin::RestoredProfilesRecorder;
 use flamelake_block::meta::{LogRange, Ulid};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::delete_objects::{DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME, DeleteCutoff};
-use flamelake_catalog::{CatalogCommitOutcome, Commit};
+use flamelake_catalog::{CatalogCommitOutcome, Commit, RESTORE_LOG_PREFIX};
 use futures::stream::{self, StreamExt as _};
 
 use super::census::Census;
@@ -28,8 +28,6 @@ use crate::objects::{is_missing_or_damaged, put};
 use crate::progress::count;
 use crate::stored_block::{BlockAddress, StoredBlock, block_json_key};
 
-/// The prefix of the log names that restores use, including restores by release 0.3.0. Ingester names cannot contain `@`.
-const LOG_PREFIX: &str = "@restore";
 const RIVAL: &str = "another restore of this tenant is running: run the command again when it has ended";
 
 /// A block whose Parquet files have been copied to the storage, but whose `block.json` has not been written yet.
@@ -85,7 +83,7 @@ impl Transfer<'_> {
         let tenant = &self.target.tenant;
         let (adopted, _) = catalog.read_state_with_in_memory_repair(tenant).await?;
         let committed = catalog.load(tenant).await?;
-        let mut logs = adopted.covered.iter().filter(|(log, _)| log.starts_with(LOG_PREFIX));
+        let mut logs = adopted.covered.iter().filter(|(log, _)| log.starts_with(RESTORE_LOG_PREFIX));
         if logs.any(|(log, watermark)| committed.last_flushed_segment(log) < *watermark) {
             catalog.rebuild_from_stored_blocks(tenant).await?;
         }
@@ -108,7 +106,7 @@ impl Transfer<'_> {
     fn name_log(&self) -> String {
         let mut deletes = self.list_expected_deletes();
         deletes.extend(self.plan.deletes.iter().map(|delete| delete.id));
-        format!("{LOG_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
+        format!("{RESTORE_LOG_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
     }
 
     async fn commit_missing_rows(&self) -> anyhow::Result<()> {
@@ -188,7 +186,7 @@ impl Transfer<'_> {
         self.check_no_new_delete().await?;
         let state = storage.catalog.load(target).await?;
         // Detect a concurrent restore, which would have advanced the last committed segment of this restore's log. The value 0 is accepted
-        // too, because the catalog drops a log once the retention has removed all its blocks.
+        // too, because a compactor of release 0.3.0 forgets the log once the retention has removed all its blocks.
         let watermark = state.last_flushed_segment(&range.log);
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;
