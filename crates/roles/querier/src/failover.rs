@@ -63,9 +63,9 @@ impl FailoverDeadline {
             biased;
             answer = self.retry_until_deadline(member, request) => answer,
             () = self.until_removed(&member.name) => {
-                // The ingester has left the cluster and its rows are now in blocks, so the query must be planned again. With partial
-                // results, the code `unavailable` would not cause that: the query would just go on without these rows. So use another code
-                // in that case.
+                // The ingester has left the cluster and its rows are now in blocks, so the error must make the querier plan again.
+                // `Unavailable` normally does that. But if partial results are allowed (`until` is zero), it would only leave these rows
+                // out of the answer, so use `FailedPrecondition`.
                 let code = if self.until.is_zero() { ErrorCode::FailedPrecondition } else { ErrorCode::Unavailable };
                 Err(StatusError::new(code, format!("ingester {} left the ring while the query was running", member.name)))
             }

@@ -121,8 +121,7 @@ impl FanOut {
         samples_max: u64,
     ) -> Result<PartialResultWithStats, StatusError> {
         let mut replans = 0;
-        // Set if an earlier attempt of this query failed because a block's file was missing. It holds the catalog version that this attempt
-        // used.
+        // The catalog version at which an earlier attempt of this query found a block's file missing. `None` if that has not happened.
         let mut missed = None;
         let until = self.clock.monotonic() + self.failover_timeout;
         loop {
@@ -161,8 +160,8 @@ impl FanOut {
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
-                // A retry because ingesters have joined or left cannot repeat often, as such changes are rare. So until the deadline, it
-                // does not count towards `REPLANS_MAX`.
+                // Ingesters join and leave rarely, so this retry is unlikely to loop. Before the deadline, it does not count towards
+                // `REPLANS_MAX`.
                 ReplanCause::RingChanged if self.clock.monotonic() < until => continue,
                 ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }

@@ -68,8 +68,8 @@ impl HourlySums {
     /// Aligns the range and step of a time series to whole hours, if part of the range is stored as one sum per hour. Returns the
     /// milliseconds that the caller must add to the time of each point: 1 if it aligned the range, and otherwise 0.
     ///
-    /// The point at 11:00 normally covers `(10:00, 11:00]`. But the sum of the hour from 11:00 to 12:00 can have the timestamp 11:00, and
-    /// would fall into that point. So the range is made to start 1 ms early.
+    /// The point at 11:00 normally includes profiles with the timestamp 11:00. But the sum of the hour from 11:00 to 12:00 can have that
+    /// timestamp, and belongs to the next point. So the range starts 1 ms early, which makes each point end just before the hour.
     pub(crate) fn align(&self, range: &mut TimeRange, step_ms: &mut i64) -> i64 {
         let start = range.start().0;
         let end = range.end().0;

@@ -126,7 +126,7 @@ impl Params {
         }
     }
 
-    /// Reads only the filter of stacks, for the routes that do not select by ids.
+    /// Reads the stack filter from the parameters, and ignores the other filters on samples, such as span ids.
     fn stack_filter(&self) -> SampleFilterInput {
         SampleFilterInput { stacks: self.sample_filter().stacks, ..SampleFilterInput::default() }
     }

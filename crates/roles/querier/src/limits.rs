@@ -49,8 +49,8 @@ impl QueryLimits {
     pub(crate) fn from_limits(limits: &Limits) -> Self {
         // Expired data may or may not have been deleted yet, and answers must not depend on that.
         let lookback = least(limits.max_query_lookback, limits.longest_retention_period());
-        // Disable the limit on the length of the range if it is at least as long as the look-back period. It could then reject only ranges
-        // that extend into the future, and the future has no data to read.
+        // Disable `max_query_length` if it is at least as long as the look-back period. A longer range only adds time that is too old to
+        // read or is in the future, so there is no reason to reject it.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
             lookback,

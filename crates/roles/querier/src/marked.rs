@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use flamelake_api::roles::IngesterQuery;
 use flamelake_catalog::CatalogState;
 
-/// The ingesters that may hold rows of a tenant that are not in blocks yet, according to the tenant's catalog. An ingester announces such
-/// rows with a catalog entry, called a mark. Queries can skip the ingesters that have no open mark.
+/// The ingesters that may hold rows of a tenant that are not in blocks yet, according to the tenant's catalog. Before an ingester accepts
+/// such rows, it registers in that catalog with an entry called a mark. Queries can skip the ingesters that are not registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MarkedIngesters {
     /// The catalog does not say which ingesters hold rows of the tenant, so all must be queried.
     Unknown,
-    /// The names of the ingesters that have an open mark.
+    /// The names of the ingesters that, according to the catalog, may hold rows of the tenant that are not in blocks yet.
     Known(BTreeSet<String>),
 }
 

@@ -93,8 +93,8 @@ impl Querier {
         };
         let mut leads = Vec::<InvestigationHint>::new();
         for (source, section) in sources.iter().zip(&mut sections) {
-            // Avoid duplicate reports about one function. A function that is called more often usually shows an increase in both CPU and
-            // memory, so report only the first. Report neither if the function is already listed as a regression.
+            // Avoid duplicate reports about one function. A function that is called more often usually causes a rise in both CPU and
+            // memory, so report only one of these rises. Report no rise if the function is already listed as a regression.
             let is_reported = |lead: &InvestigationHint| {
                 let function = &lead.to.function;
                 let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;

@@ -77,8 +77,8 @@ pub(crate) struct Plan {
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
     pub(crate) catalog_answer: Option<PartialResultWithStats>,
-    /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because memory keeps their number
-    /// small.
+    /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because the ingesters' memory already
+    /// limits their number.
     rows: u64,
     /// The planned blocks for which the catalog has only a summary, without details per service. The estimate `rows` includes these blocks
     /// only after [`complete`](Self::complete) has run.

@@ -205,8 +205,8 @@ fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
         PartialQuery::Tree { selection, .. } | PartialQuery::FunctionSums { selection, .. } => selection.range = range,
         PartialQuery::Coverage(query) => query.selection.range = range,
         PartialQuery::FunctionSeries(query) => {
-            // The timestamps of the points depend only on the step, and on the start of the range modulo the step. Keep only these two in
-            // the cache key, so that a moving range still finds the entry.
+            // Normalise the range, so that a dashboard whose range moves by whole steps keeps the same cache key. Only the step and the
+            // offset of the points within a step (`phase_ms`) affect the answer. With a single point, not even these matter.
             if find_only_point(query).is_some() {
                 query.step_ms = 0;
             }
@@ -252,8 +252,9 @@ pub(crate) async fn choose_subqueries(
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
-    // Normally only blocks that are entirely within the range are cached. Make an exception for a range of whole minutes that contains no
-    // such block. Comparisons cut a day into such ranges, and the next comparison queries the same ones.
+    // Normally only blocks that are entirely within the range are cached. If the range consists of whole minutes and contains no whole
+    // compacted block, also cache the answer from the compacted blocks that overlap it. Comparisons cut a day into such ranges, and the
+    // next comparison queries the same ones.
     let is_round = (from.0 % MINUTE_MS, to.0 % MINUTE_MS) == (0, MINUTE_MS - 1);
     if !is_round || lasting.iter().any(is_whole) {
         lasting.retain(is_whole);

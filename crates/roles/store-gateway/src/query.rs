@@ -335,12 +335,11 @@ async fn answer_from_sums(
     Ok(parts)
 }
 
-/// Widens the time range of a query for one block, in a way that does not change the result. If the range includes the block's first
-/// profile, it is made to start at least a day before that profile. If it includes the last profile, it is made to end at least a day after
-/// it. Only queries for call trees, function sums and pprof are widened.
+/// Widens the time range of a query for one block, so that the block's precomputed daily sums can be read instead of single profiles. For
+/// example, a range that ends now does not cover all of today, although it covers all of today's profiles in the block.
 ///
-/// A range that ends at the current time then covers the whole day. So the block's precomputed sum of that day can be read instead of
-/// single profiles.
+/// An end of the range is moved only if the block has no profiles beyond it, so the result does not change. It is moved to at least one day
+/// before the block's first profile, or after its last. Only queries for call trees, function sums and pprof are widened.
 fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
     const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);

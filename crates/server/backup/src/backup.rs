@@ -189,8 +189,8 @@ impl Run<'_> {
             match self.copy_directory(&directory).await {
                 Ok(part) => {
                     manifest.directory = Some(part);
-                    // This snapshot has a new copy of the list of tenants, which records all erased tenants. So the manifest's own list of
-                    // erased tenants can be reduced to those that were still in the previous snapshot.
+                    // Shorten the manifest's list of erased tenants: keep only those that the previous snapshot still contained. The others
+                    // need no entry, because the list of tenants that was just copied records all erasures.
                     manifest.erased.retain(|name, _| self.earlier.tenants.contains_key(name));
                 }
                 Err(error) => self.fail(&mut manifest, DIRECTORY, &error),
@@ -220,8 +220,8 @@ impl Run<'_> {
                     .to_owned(),
             );
         }
-        // Only a backup of all tenants changes the default for `--keep`, which says how long old snapshots are kept. A backup of selected
-        // tenants sets it only if all tenants have never been backed up together.
+        // Decide whether this run's `--keep` becomes the backup's default for how long old snapshots are kept. It does if the run backs up
+        // all tenants, or if no run so far has done that.
         let sets_default = self.request.covers(DIRECTORY) || earlier.directory.is_none();
         let installation = match earlier.installation.as_str() {
             "" => format!("{:032x}", storage.clock.random()),

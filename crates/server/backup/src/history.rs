@@ -34,8 +34,8 @@ pub(crate) struct PartVersion<'a> {
 
 impl PartVersion<'_> {
     pub(crate) fn date(self) -> SnapshotTime {
-        // If the backup is a file-by-file copy of a server's bucket, `index` is empty and the times are estimates. Use the estimate for the
-        // whole snapshot, because it also takes the write-ahead logs into account.
+        // If the backup is a file-by-file copy of a server's bucket, `index` is empty and all times are estimates. Use the time of the
+        // whole snapshot then, instead of the tenant's, because only the snapshot's time takes the write-ahead logs into account.
         let at_ms = if self.part.index.is_empty() { self.manifest.at_ms } else { self.part.at_ms };
         SnapshotTime { at_ms, is_misdated: self.manifest.is_misdated }
     }

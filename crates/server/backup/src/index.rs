@@ -74,7 +74,7 @@ impl OwnedObjects<'_> {
         Ok(sha256)
     }
 
-    /// Reads a small document.
+    /// Reads a small object of a snapshot into memory.
     pub(crate) async fn read(self, document: &IndexEntry) -> anyhow::Result<Bytes> {
         self.find(document, async |source| Ok(source.read_whole().await?.0)).await
     }

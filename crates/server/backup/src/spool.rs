@@ -27,10 +27,10 @@ const NO_ROOM: &str = "cannot copy the write-ahead logs to a temporary file: set
 /// Maximum memory for buffered log rows. Above it, the rows are written as a block.
 const BUILDER_BYTES_MAX: u64 = 32 << 20;
 
-/// The byte ranges of one tenant's profile frames in the file, by log and segment.
+/// Where one tenant's encoded profiles are in the temporary file: their byte ranges, by write-ahead log and segment.
 type LoggedFrames = BTreeMap<String, BTreeMap<u64, Vec<Range<u64>>>>;
 
-/// A temporary copy of the profile frames in the write-ahead logs. Its file is unlinked, so it disappears even if the process is killed.
+/// A temporary copy of the encoded profiles in the write-ahead logs. Its file is unlinked, so it disappears even if the process is killed.
 #[derive(Debug)]
 pub(crate) struct Spool {
     file: File,
@@ -41,7 +41,7 @@ pub(crate) struct Spool {
 }
 
 impl Spool {
-    /// Reads the frames of the `wanted` tenants, or of all if that set is empty.
+    /// Copies the profiles of the `wanted` tenants from the write-ahead logs to a temporary file. An empty set means all tenants.
     pub(crate) async fn read_logs(
         place: &DataLocation,
         wanted: &BTreeSet<TenantId>,
@@ -71,8 +71,8 @@ impl Spool {
         let log = epoch.log_name();
         let mut segments = epoch.read_segments_after(0).await?;
         let mut last = 0;
-        // A damaged segment is read a second time, but not a third. This holds the number of the last good segment before the most recent
-        // second attempt.
+        // Ensures that a damaged segment is retried only once. It holds the value that `last` had at the most recent retry, so damage at
+        // the same position is recognised.
         let mut reread_after = None;
         while let Some(segment) = segments.next().await {
             match segment {

@@ -105,7 +105,7 @@ pub(crate) struct AdmittingIngester {
 #[async_trait]
 impl IngesterAppendApi for AdmittingIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        // A refusal guarantees that the frames were not stored, so the distributor may try another ingester.
+        // If this check fails, the pushed profiles have certainly not been stored, so the distributor may try another ingester.
         self.admission.check()?;
         self.inner.append(request).await
     }

@@ -35,8 +35,11 @@ impl Announcements {
         self.changed.notify_one();
     }
 
-    /// Returns over how many ingesters all distributors spread the profiles that have this routing hash and timestamp. If `needed` is
-    /// higher, it also arranges for that number to be published to the other distributors.
+    /// Returns the number of ingesters over which a service's profiles with the timestamp `time_ns` are spread. The service is identified
+    /// by its position on the hash ring. All distributors use the same number.
+    ///
+    /// If this distributor needs more ingesters (`needed`), the higher number is published to the other distributors and takes effect
+    /// later.
     pub(crate) fn shards(
         &self,
         HashRingPosition(key): HashRingPosition,

@@ -226,8 +226,9 @@ impl IngestersForPushes for RingMembers {
 #[async_trait]
 impl IngestersForDeletes for RingMembers {
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
-        // Make sure that this process knows every ingester, by asking the known ingesters for their member lists. A new ingester accepts
-        // pushes once the other ingesters know it, so a compactor's own list may lack it.
+        // Make sure that this process knows every ingester, by asking the known ingesters for their member lists. A new ingester waits for
+        // the other ingesters to know it before it accepts pushes, but does not wait for compactors. So a compactor's own list may lack an
+        // ingester that already holds rows.
         loop {
             let VersionedIngesterList { epoch, ingesters } = self.view();
             let others = ingesters.iter().filter(|known| known.name != self.own.as_str());

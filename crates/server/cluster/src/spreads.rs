@@ -15,8 +15,8 @@ const LEAD_S: i64 = 5;
 /// A distributor publishes over how many ingesters a service is spread. Such an entry is valid for one to two periods of this length, and
 /// expires at a multiple of it. Many entries thus expire together and can be renewed with one write to etcd.
 const PERIOD_S: i64 = 3600;
-/// A profile is spread over the number of ingesters that was valid at its timestamp, if that is within this many seconds of now. Other
-/// profiles use the current number, so that imports of old data are spread too.
+/// The number of ingesters for a service changes over time. A profile whose timestamp is within this many seconds of now is routed by the
+/// number that applied at that timestamp. Other profiles use the current number, so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
 /// Maximum number of `IngesterCountRule` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;

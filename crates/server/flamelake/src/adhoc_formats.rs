@@ -27,7 +27,7 @@ const BINARY_FACTOR: usize = 10;
 /// The size limit for the first attempt to convert a file. It is the default maximum profile size of `/ingest`. Even much larger files
 /// usually convert to less, because most of their content is repeated stacks.
 const PUSH_PROFILE_BYTES_MAX: usize = 4 << 20;
-/// The memory for building the tables of a profile of `PUSH_PROFILE_BYTES_MAX`.
+/// The memory for building the tables of a profile whose size is `PUSH_PROFILE_BYTES_MAX`.
 const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
 /// The estimated memory of one parsed JSON array or object. `JSON_VALUE_BYTES` is the estimate for any other JSON value.
 const JSON_CONTAINER_BYTES: usize = 64;

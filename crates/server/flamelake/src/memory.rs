@@ -41,8 +41,8 @@ enum Share {
     Count(u64, u64),
 }
 
-/// The settings among which `memory.limit` is divided. Without request bodies, their fractions must add up to less than the whole. Request
-/// bodies may exceed what is left, because requests are refused when the process is short of memory.
+/// The settings among which `memory.limit` is divided. Their fractions, not counting the one for request bodies, must add up to less than
+/// 1. The limit for request bodies may be larger than the remainder, because requests are refused when the process is short of memory.
 ///
 /// [`WITHIN_OTHERS`] has the settings whose memory is already included in one of these.
 const SHARES: [DerivedLimit; 7] = [

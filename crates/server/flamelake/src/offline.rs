@@ -278,7 +278,7 @@ impl Offline {
         );
         ensure!(
             missing == 0,
-            "{missing} live blocks are missing: restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
+            "{missing} live blocks are missing: the catalog lists them, but each has a missing or truncated file. Restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
         );
         ensure!(
             kept.is_empty(),

@@ -3,10 +3,12 @@
 
 use tracing::warn;
 
-/// Below this open-file limit, a fleet of clients will have to wait in the listen queue.
+/// Below this open-file limit, the server logs a warning. The limit then allows so few connections that a large fleet of clients would have
+/// to wait in the listen queue.
 const OPEN_FILES_RECOMMENDED: usize = 4096;
 
-/// Returns the connection limit for each port. Two full ports leave half of the open files for everything else.
+/// Returns the connection limit for each port: `wanted`, but at most a quarter of the open-file limit. Even if two ports reach their limit,
+/// half of the open files remain for other uses.
 pub(crate) fn connections_max(wanted: usize) -> usize {
     let Some(open_files) = flamelake_runtime::system::open_files_limit() else {
         return wanted;

@@ -49,7 +49,7 @@ impl Takeover {
             let config = JournalConfig { url, ..journal.clone() };
             open_log_store(&config, bucket, Arc::clone(clock), registry).map_err(explain_lock)
         };
-        // Only the write-ahead log that receives new pushes exports its metrics.
+        // Open the other write-ahead logs with a throwaway registry. Only the log that receives new pushes exports its metrics.
         let open = |url: String| open_with(url, &Registry::new());
         let open_folder = |folder: &Path| open(format!("file://{}", folder.display()));
         let current = open_with(journal.url.clone(), registry)?;

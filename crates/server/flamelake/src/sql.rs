@@ -56,7 +56,7 @@ impl Sql {
             state.blocks.values().map(AsRef::as_ref).filter(|block| overlaps(block, from_ms, until_ms)).collect();
         ensure!(
             !live.is_empty(),
-            "tenant {tenant} has no live block{}. If its profiles are recent, add --url, which makes the server write them into blocks first. \
+            "tenant {tenant} has no live block{}, so there is no stored data to query. If its profiles are recent, add --url, which makes the server write them into blocks first. \
              Otherwise check --tenant, --config.file and --storage.…",
             if from_ms.is_some() || until_ms.is_some() { " in this range" } else { "" }
         );

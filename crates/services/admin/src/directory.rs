@@ -24,8 +24,8 @@ use crate::visits::AccessTracker;
 
 /// Maximum number of attempts to store a change while other processes write concurrently.
 const ATTEMPTS_MAX: u32 = 64;
-/// The minimum number of changes between two full snapshots of the tenants and tokens. A large list waits for one change per
-/// [`RECORDS_PER_CHANGE`] records instead. For example, 3,200 records get a snapshot every 200 changes.
+/// The minimum number of changes between two full snapshots of the tenants and tokens. For a large list, the number of changes is the
+/// number of records divided by [`RECORDS_PER_CHANGE`]. For example, 3,200 records get a snapshot every 200 changes.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
 /// The minimum time between two immediate writes of the version marker, which is the object that holds the newest version number. Some
@@ -214,8 +214,8 @@ impl TenantDirectory {
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
-        // Apply the records in reverse order of their names, so that `acme@0` comes before `acme`. The first describes an erased earlier
-        // tenant with that name, and is needed to number the current tenant below.
+        // Apply the records in reverse order of their names, so that `acme@0` comes before `acme`. The record `acme@0` describes an erased
+        // tenant with the same name. It must be known first, because the code below counts such records.
         for (name, mut record) in records.tenants.into_iter().rev() {
             if let Ok(tenant) = TenantId::parse(&name) {
                 // The field `life` counts the earlier tenants that had this name. Flamelake 0.2.0 drops it when it rewrites a record, so

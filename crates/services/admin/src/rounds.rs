@@ -153,7 +153,8 @@ impl AdminService {
         while self.deps.owns.is_some() {
             self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
             // When a new day begins, delete the saved usage counters that are too old. Measure their age from the day of the previous
-            // check, not from today. After a long outage, this gives the other compactors one more day to count them.
+            // check, not from today. After a long outage, the other compactors thus get one more day to add these counters to their
+            // tenants' usage.
             if let Some(before) = day.replace(self.first_open_day()).filter(|before| Some(*before) != day) {
                 counted.clear();
                 self.record_outcome("meters", self.delete_old_meters(before).await);

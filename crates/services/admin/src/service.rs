@@ -26,7 +26,7 @@ pub struct AdminServiceDeps {
     pub directory: Arc<TenantDirectory>,
     /// The tokens from `auth.tokens-file`. `None` if the server does not require tokens.
     pub token_file: Option<Arc<TokensFile>>,
-    /// The blocks of each tenant.
+    /// The catalogs, which list the blocks of each tenant.
     pub catalog: Arc<CatalogStore>,
     /// The ingesters, which hold the rows that are not in blocks yet.
     pub ingesters: Arc<dyn IngestersForDeletes>,

@@ -26,7 +26,7 @@ pub(crate) struct TokenCreation<'a> {
     /// Whether the caller supplied the hash of the token's secret. If not, an existing token with the same name, tenants and rights counts
     /// as the same token.
     pub(crate) has_chosen_hash: bool,
-    /// If the requested token already exists, whether its expiry time is left unchanged.
+    /// If true and the token already exists, the request does not change the token's expiry time.
     pub(crate) keeps_expiry: bool,
 }
 

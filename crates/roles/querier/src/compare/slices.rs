@@ -6,8 +6,8 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 /// Cuts `spans`, the periods that have profiles, into time slices of equal length. Returns the inclusive range of each slice.
 ///
 /// The length is the shortest round duration, such as one hour, that gives at most [`TIME_SLICES_MAX`] slices. Round lengths let queries
-/// use the precomputed sums in blocks. Slices without profiles do not count, so short benchmark runs on different days still get one slice
-/// per profile.
+/// use the precomputed sums in blocks. Slices without profiles are left out and do not count towards the limit. So two one-minute benchmark
+/// runs get slices of a few seconds, even if they are days apart.
 pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     spans.sort_unstable();
     let cut = |step_ms: i64| {

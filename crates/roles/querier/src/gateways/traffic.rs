@@ -9,8 +9,9 @@ use flamelake_model::query::QueryStats;
 
 /// How often the recorded numbers of queries and of rows read are halved, so that old queries stop affecting the choice of store-gateway.
 const HALF_LIFE: Duration = Duration::from_secs(60);
-/// A block with more recent queries than this is popular, and may be read by further store-gateways. The threshold is above what loading
-/// one web page needs, because each copy of a block costs memory and bucket requests.
+/// A block with more recent queries than this is popular, and may also be read by store-gateways other than its usual one. Each of them
+/// caches its own copy, which costs memory and bucket requests. The value is high enough that loading one web page does not make a block
+/// popular.
 const POPULAR_ABOVE: u32 = 16;
 /// The load ratio at which a frequently queried block moves from its usual store-gateway to another one. With 2, the usual one must
 /// recently have read at least twice as many rows as the other.
@@ -21,8 +22,8 @@ const BLOCK_WORK: u64 = 1000;
 const BLOCKS_MAX: usize = 32_768;
 /// How long a silent store-gateway is the last choice, so that not every query waits for it.
 const AVOID_FOR: Duration = Duration::from_secs(5);
-/// Limits how often the querier repeats a slow call on a second store-gateway. It earns one permit per interval, and can save up to
-/// [`REPEATS_SAVED_MAX`] permits.
+/// Limits how often the querier repeats a slow call on a second store-gateway. Each repeat uses one permit. The querier gains a permit
+/// after each interval of this length, and holds at most [`REPEATS_SAVED_MAX`].
 const REPEAT_EVERY: Duration = Duration::from_secs(15);
 const REPEATS_SAVED_MAX: u32 = 4;
 

@@ -101,8 +101,8 @@ impl Querier {
         let (sources, missing) = self.list_sources(caller, selection).await?;
         let id = if is_full_profile_type_id(name) { name } else { most_common_profile_type(name) };
         let wanted = group_types_by_measurement(&[id.to_owned()]).remove(0);
-        // Check whether `name` is a known profile type. `most_common_profile_type` falls back to the CPU type for unknown names, so a CPU
-        // result proves nothing unless the name is `cpu`.
+        // Check whether `name` is a known profile type. `wanted` comes from `most_common_profile_type`, which returns the CPU type for any
+        // unknown name. So if `wanted` is the CPU type, `name` is known only if it is `cpu` or a full profile type id.
         let is_known = is_full_profile_type_id(name) || wanted.name != "cpu" || name == "cpu";
         let mut text = format!(
             "There are no {} profiles in this range.",

@@ -80,8 +80,8 @@ pub(super) async fn explain_change(
 
     let Some(level) = overview.usual else { return Ok(None) };
     let Some(deviation) = deviations.iter().find(|deviation| deviation.value > level) else { return Ok(None) };
-    // Start the time window one point of the series before the rise. The profile during which the rise began has a timestamp before the
-    // rise.
+    // Start the time window one step before the rise, to include the profile during which the rise began. That profile's timestamp is
+    // earlier than the rise.
     let mut window = source.within(deviation.from_ms - overview.step_ms, deviation.until_ms);
     let during = window.measure(pod_label).await?;
     let before = usual.measure(None).await?;
@@ -134,8 +134,9 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
             ));
         }
     }
-    // Put the functions in which requests waited before those with lock contention. In Go, the former come from the block profile, which
-    // shows the line that waits. The latter come from the mutex profile, which shows only the line that unlocks.
+    // List the functions in which requests waited first, and those with lock contention second. In Go, waits come from the block profile,
+    // which shows the line that waits. Contention comes from the mutex profile, which is less useful because it shows only the line that
+    // unlocks.
     waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
     let mut leads = Vec::<InvestigationHint>::new();
     for (_, _, lead) in waits {

@@ -76,8 +76,8 @@ impl Metric {
         }
     }
 
-    /// Whether the stored label `name` clashes with a renamed label. For example, a stored `exported_profile_type` clashes with the stored
-    /// label `profile_type`, which PromQL shows under that name.
+    /// Whether the stored label `name` has a name that PromQL already uses for another label. For example, PromQL shows a stored label
+    /// `profile_type` as `exported_profile_type`. So this returns true for a label that is stored as `exported_profile_type`.
     fn is_shadowed(self, name: &str) -> bool {
         match name.strip_prefix(EXPORTED) {
             Some(PROFILE_TYPE) => true,

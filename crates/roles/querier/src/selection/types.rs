@@ -18,7 +18,8 @@ use crate::Querier;
 use crate::coverage::CoverageInput;
 use crate::service::Caller;
 
-/// A valid type ID that replaces the real ones while the rest of a request is validated.
+/// A placeholder profile type ID with valid syntax. It lets a request be validated before a name such as `cpu` has been resolved to the
+/// stored profile types.
 pub(crate) const ANY_TYPE: &str = "::::";
 
 /// The result of resolving a profile type name: the selections that the request must read.
@@ -197,8 +198,8 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // Ask for the label `ESTIMATED_STACKS` only if there is a selector. Without a selector and without this label, the catalog alone
-        // can answer the query, and no series have to be read.
+        // The label `ESTIMATED_STACKS` is not in the catalog, so asking for it forces the query to read series. Ask for it only if there is
+        // a selector. Without a selector, the catalog alone can then answer the query.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED_STACKS.to_owned()));
         let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;

@@ -42,8 +42,8 @@ impl Querier {
         draw: impl Fn(HeaviestNodesOfAllServers<SIDES>) -> T + Copy + Send + 'static,
     ) -> Result<Option<T>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
-        // A query that is short of memory merges its trees early. Searching for the heaviest nodes would copy the merged tree once more, so
-        // let the caller use the whole tree.
+        // Skip the search for the largest nodes if the query is short of memory, and let the caller use the whole tree. Such a query merges
+        // its trees as they arrive, and the search would make another copy of the merged tree.
         if QueryMemoryAccount::current().should_save_memory() {
             return Ok(None);
         }

@@ -21,7 +21,8 @@ pub(super) enum SnapshotDecision {
 pub(super) struct Expiry {
     /// The decision for each snapshot, in the order of the manifests.
     pub(super) fates: Vec<SnapshotDecision>,
-    /// The tenants that lose at least one old copy in the backup. It can also contain `@directory`.
+    /// The tenants that have at least one expired copy in the backup. The set can also contain `@directory`, which stands for the list of
+    /// tenants and tokens.
     pub(super) shortened: BTreeSet<String>,
 }
 

@@ -32,7 +32,7 @@ struct NamedObjects {
     /// The objects that the newest snapshot needs. `None` if the newest snapshot has no copy of this tenant or list.
     newest: Option<Index>,
     blocks: BTreeSet<Ulid>,
-    /// The keys of documents.
+    /// The keys of the needed objects other than blocks, such as a tenant's settings.
     keys: HashSet<String>,
     /// The checksums of the needed objects other than blocks, including the files that list the contents of a snapshot.
     checksums: HashSet<String>,
@@ -260,8 +260,8 @@ impl BackupRequest<'_> {
 
     /// Returns the files of the blocks that no remaining snapshot needs.
     ///
-    /// It also updates the tenant's catalog in the backup: blocks that only older snapshots need are marked as removed. A server can be
-    /// started on a file-by-file copy of the backup, and would otherwise add these blocks to its catalog.
+    /// It also updates the tenant's catalog in the backup, in case a server is started on a file-by-file copy of the backup. Blocks that
+    /// only older snapshots need are marked as removed there. That server would otherwise find their files and treat them as current data.
     async fn list_outdated_blocks(
         &self,
         tenant: &TenantId,

@@ -50,8 +50,8 @@ impl Transfer<'_> {
         self.commit_missing_rows().await?;
         self.check_no_new_delete().await?;
 
-        // The restore has applied some delete requests to the restored rows. Store these requests, so that the compactor also removes the
-        // findings that were based on those rows. They get an empty range of log positions, so they delete no further rows.
+        // Store the delete requests whose matching rows the restore has left out. The compactor then also removes the findings, such as
+        // regressions, that were based on those rows. Each request gets an empty range of log positions, so it deletes no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
             self.store_delete(&delete.request, &DeleteCutoff::new(delete.request.at_ms, 0, BTreeMap::new())).await?;

@@ -109,10 +109,10 @@ impl<'a> Census<'a> {
         Ok(())
     }
 
-    /// Compares one block of the snapshot with the tenant that is being restored.
+    /// Compares one block of the snapshot with the tenant that is being restored, to find the profiles that the tenant lacks.
     ///
-    /// `own_flushes` identifies the blocks that this restore has already added. The compactor may have turned them into hourly sums. Such
-    /// sums are ignored, because they contain rows of other blocks of the snapshot, not of this one.
+    /// `own_flushes` identifies the blocks that this restore has already added to the tenant. If the compactor has turned those into hourly
+    /// sums, the comparison ignores these sums. They were made from other blocks of the snapshot, so they cannot contain rows of `block`.
     pub(super) async fn compare(
         &self,
         block: &LocatedBlock,

@@ -29,7 +29,7 @@ pub(super) struct SnapshotCriteria<'a> {
     pub(super) at_ms: Option<i64>,
     /// The ids of the delete requests given to `--undo`. Some of them can belong to other tenants.
     pub(super) undo: &'a BTreeSet<Ulid>,
-    /// The deletes that are recorded in the storage.
+    /// The delete requests that are recorded in the storage that is being restored into.
     pub(super) stored: &'a KnownDeletes,
 }
 
@@ -87,9 +87,10 @@ fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Uli
     .then_some(before)
 }
 
-/// Adds older snapshots to `chosen` for profiles that were deleted, restored, and then deleted again. A snapshot taken between the first
-/// delete request and the restore lacks these profiles. If `chosen` has such a snapshot, the last snapshot before the first delete request
-/// is added.
+/// Adds older snapshots to `chosen` if a chosen snapshot lacks profiles that were deleted and later restored with `--undo`.
+///
+/// For example, profiles are deleted on Monday and restored on Wednesday. Tuesday's snapshot lacks them. If it is chosen, the last snapshot
+/// before Monday's delete request is added.
 fn add_snapshots_before_undone_deletes(
     candidates: &[Candidate<'_>],
     criteria: SnapshotCriteria<'_>,

@@ -195,14 +195,18 @@ impl Balance {
     }
 }
 
-/// Computes the totals of each hour in which the target tenant has rows that are not in the snapshot. Such a row may be an hourly sum that
-/// contains the snapshot's profiles. The result is empty if neither the snapshot's block nor the target tenant has hourly sums.
+/// Adds up the sample values per hour, for the rows that could not be matched by id. The target tenant's rows and the snapshot's rows get
+/// separate sums, so that they can be compared.
+///
+/// An hour is included only if the target has a row in it that the snapshot lacks. That row may be an hourly sum that contains the
+/// snapshot's profiles. The result is empty if neither the snapshot's block nor the target has hourly sums.
 fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
     let mut hours = HashMap::<Hour<'_>, Balance>::new();
     if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_series_of_hourly_sums) {
         return hours;
     }
-    // Add each id to the set when its row is counted, so that a row that is in two blocks counts only once.
+    // Add up the target tenant's rows that the snapshot does not have. Each counted id is added to `known`, so that a row that is in two
+    // blocks counts only once.
     for (series, rows) in &sides.stored {
         let mut known = list_ids(series, &[&sides.block, &sides.neighbours]);
         for row in rows.iter().filter(|row| known.insert(row.id)) {

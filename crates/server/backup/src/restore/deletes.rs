@@ -23,7 +23,7 @@ use crate::index::IndexEntry;
 use crate::objects::is_missing_or_damaged;
 use crate::{DataLocation, format_timestamp};
 
-/// The objects of one delete, by name.
+/// The objects in the folder of one delete request, by file name.
 type Folder = BTreeMap<String, IndexEntry>;
 pub(super) type Folders = BTreeMap<Ulid, Folder>;
 
@@ -58,7 +58,7 @@ impl Delete {
     }
 }
 
-/// The ids of the deletes that are recorded in a snapshot or in the storage.
+/// The ids of the delete requests that are recorded in a snapshot or in the storage.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KnownDeletes {
     pub(super) requested: BTreeSet<Ulid>,
@@ -82,7 +82,7 @@ pub(super) struct StoredDeletes {
     pub(super) ignored: BTreeSet<Ulid>,
 }
 
-/// The deletes that one tenant has in one snapshot, or in the storage.
+/// The objects of one tenant's delete requests, either in one snapshot or in the servers' storage.
 #[derive(Debug)]
 struct DeleteSource<'a> {
     place: &'a DataLocation,
@@ -212,7 +212,8 @@ pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String 
     format!("{}{delete}/{name}", delete_objects::deletes_folder(tenant))
 }
 
-/// Returns the delete that a key belongs to, and the name of the object.
+/// Splits a key of the form `tenants/TENANT/deletes/ID/NAME` into the id of the delete request and the file name. Returns `None` for any
+/// other key.
 pub(super) fn parse_delete_key(key: &str) -> Option<(Ulid, &str)> {
     let ["tenants", _, "deletes", id, name] = Vec::from_iter(key.split('/'))[..] else { return None };
     Some((id.parse().ok()?, name))

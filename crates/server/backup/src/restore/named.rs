@@ -52,8 +52,9 @@ impl Run<'_> {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };
         outcomes.extend(stream::iter(&chosen).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect::<Vec<_>>().await);
-        // Record the restore, which makes the next backup run accept that the tenants' catalogs have changed. Do this only in the
-        // installation that the backup was taken from. Otherwise a different installation could pass that check and overwrite the backup.
+        // Record the restore, so that the next backup run does not refuse the tenants because their catalogs differ from the last snapshot.
+        // Do this only in the installation that the backup was taken from. In any other installation, the record would let a backup run
+        // overwrite this backup.
         if newest.source.is_empty() || self.is_storage_of(newest) {
             self.record_restores(outcomes.iter()).await?;
         }

@@ -187,8 +187,9 @@ impl Run<'_> {
     }
 
     fn has_profiles(&self, target: &StoredTenant, kinship: &Kinship, method: Method) -> bool {
-        // Rows in the destination's write-ahead logs do not count as existing profiles if they belong to the tenant that is being restored
-        // and no server is running. The next server replays the rows that the restored blocks do not contain.
+        // Rows in the destination's write-ahead logs normally count as existing profiles. The exception is a tenant that is restored from
+        // its own snapshot while no server runs. The next server then replays only the rows that the restored blocks lack, so nothing is
+        // duplicated.
         let are_logs_its_own = method == Method::Checkpoint && *kinship == Kinship::Same;
         let has_logged_rows = self.storage_logs.has_rows_above(&target.name, &target.catalog);
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)

@@ -209,8 +209,7 @@ fn cell_end(time_ms: i64, cell_ms: i64) -> i64 {
 /// Returns the labels by which processes are grouped into cohorts, each with its name in storage and its name in PromQL. A cohort is a set
 /// of processes whose values are read as one sum.
 fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) -> Vec<(String, String)> {
-    // Always group by the service name. Which labels identify a process, and which vary between its samples, differs from service to
-    // service.
+    // Always group by the service name, because the same label can identify a process in one service and vary between samples in another.
     let is_key = |name: &&str| {
         by_process || *name == label_name::SERVICE_NAME || wanted.iter().any(|(stored, _)| stored == name)
     };
@@ -290,10 +289,10 @@ impl Weighing {
         Ok(all)
     }
 
-    /// Returns the totals of one process's profiles as points of a series.
+    /// Returns the totals of one process's profiles as points of a series, with one point per run of consecutive pushes.
     ///
-    /// Totals of 0 are returned if the selector matches the process, so that an idle process gets the rate 0. Other totals are returned
-    /// only if `has_totals` is set. Otherwise they are read from the samples, and would count twice.
+    /// A total of 0 is included if the selector matches the process, so that an idle process gets the rate 0. A total other than 0 is
+    /// included only if no samples were read (`has_totals`). Otherwise the samples already contain that value, and it would count twice.
     fn totals(&self, pushes: &Pushes, process: &ProcessPushHistory) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
         let is_needed = |period: &&ConsecutivePushes| if period.sum == 0 { keeps_zeros } else { self.has_totals };

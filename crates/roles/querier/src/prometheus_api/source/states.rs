@@ -52,8 +52,8 @@ impl ProfileSource<'_> {
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
         let between = count_gaps();
         let series = self.load_metric(selected, load).await?;
-        // Check whether some data was unreadable for the values, but not for the push times. If so, insert no zeros, because the unreadable
-        // values would wrongly be reported as 0.
+        // The push times and the values were read by separate queries. If the query for values had to skip data that the other one could
+        // read, insert no zeros. The skipped values would wrongly be reported as 0.
         let has_own_gap = |gaps: &[String]| gaps[between..].iter().any(|gap| !gaps[before..between].contains(gap));
         if has_own_gap(&self.caller.excluded.lock()) {
             return Ok(series);
