@@ -94,8 +94,8 @@ impl FormatUpgrade {
     /// Returns the highest catalog format that all processes of the cluster can read, and that `catalog.format-max` allows.
     pub(crate) fn common_format(&self, config: &CatalogConfig) -> u32 {
         let Some(common) = self.members.get().and_then(|members| (members.common_format)()) else { return FORMAT };
-        // A process of the cluster runs an earlier release. It can have rows on its disk while the bucket is still empty, so the
-        // installation does not count as new.
+        // If this is true, some process of the cluster runs an earlier release. That process can have rows on its disk while the bucket is
+        // still empty, so the installation does not count as new.
         if common < config.format_max.min(CATALOG_FORMAT_MAX) {
             self.record_new_installation(false);
         }

@@ -109,9 +109,11 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Returns the lowest catalog format that protects the tenant's retention. Earlier releases ignore a retention that was set through the
-    /// admin API, and would delete blocks at the wrong time. A format that they cannot read stops them. The upgrade does not wait for
-    /// `catalog.upgrade-delay`, because a rollback can happen during that delay.
+    /// Returns the lowest catalog format that locks out releases which would ignore the tenant's retention. Earlier releases do not know a
+    /// retention that was set through the admin API, and would delete blocks at the wrong time. They cannot do that if they cannot read the
+    /// catalog.
+    ///
+    /// The upgrade does not wait for `catalog.upgrade-delay`, because a rollback can happen during that delay.
     fn format_for_retention(&self, tenant: &TenantId) -> u32 {
         let is_needed = self.inner.limits.get().is_some_and(|limits| limits.has_stored_retention(tenant));
         let is_readable = || self.inner.upgrade.common_format(&self.inner.config) >= FORMAT_WITH_ADMIN_RETENTION;

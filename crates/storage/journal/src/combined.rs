@@ -71,8 +71,10 @@ impl LogStore for CombinedLogStore {
         self.current.create(log).await
     }
 
-    /// Opens the log of an earlier run in the first store that has data for it. The existence of its folder is not enough. If the bucket is
-    /// a local folder, a log on a disk and a log in the bucket use the same subfolders.
+    /// Opens the log of an earlier run in the first store that has data for it.
+    ///
+    /// It checks for data, not just for the log's folder. If the bucket is a local folder, the disk store and the bucket store can share
+    /// subfolders, so both would seem to have the log.
     async fn open_old(&self, log: &LogId) -> Result<Box<dyn ReplayableLog>, JournalError> {
         for place in &self.all {
             let old = place.open_old(log).await?;

@@ -155,8 +155,8 @@ impl Shared {
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
-    /// Lists at least those objects of the log whose number is above `seq`. If earlier objects exist, the result includes one or more of
-    /// them, so that the caller can detect a gap. If the segment `seq` exists, the listing starts there, which saves requests.
+    /// Lists the log's objects from the segment `seq` onwards, which takes fewer requests than a full listing. If that segment does not
+    /// exist, it lists the whole log instead, so that the caller can detect a gap.
     async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, StoredObjectMetadata)>, JournalError> {
         if seq > 0 {
             let rest = self.list_after(log, Some(&key_of(log, seq - 1))).await?;
@@ -206,10 +206,11 @@ impl ObjectLog {
         JournalError::Sealed { log: self.id.name() }
     }
 
-    /// After a long idle time, lists the log to confirm that it still ends just before the segment `seq`.
+    /// Checks that no other process has sealed or deleted the log while this one was idle. It lists the log, which must still end just
+    /// before the segment `seq`.
     ///
-    /// A write is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation. For example, with 30 days,
-    /// that is 15 days. The log is then listed again after 7.5 days, which leaves another 7.5 days for the write.
+    /// A write is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation of the log's end. So this
+    /// check runs once a quarter has passed. With 30 days, it runs after 7.5 idle days, which leaves another 7.5 days for the write.
     async fn confirm_chain_end(&self, seq: u64) -> Result<(), SegmentPutError> {
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let stale = self.known.lock().at.elapsed(clock) >= *tombstone_keep / 4;
@@ -374,9 +375,11 @@ impl OldObjectLog {
         JournalError::Damaged { place: key_of(&self.id, seq), offset: 0, reason: reason.into() }
     }
 
-    /// Whether the object with the number `seq` is an end-of-log marker. The caller asks this when a gap follows that object. Such a marker
-    /// was written late, under the number of a segment that was already flushed and deleted. The missing segments are then in blocks too,
-    /// so the gap is not damage.
+    /// Whether the object with the number `seq` is an end-of-log marker. Call this when the segments after that object are missing, to find
+    /// out whether the gap is harmless.
+    ///
+    /// A marker before a gap was written late, under the number of a segment that was already flushed and deleted. The missing segments are
+    /// then in blocks too.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
         matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if WriteAheadLogSegment::is_end_of_log_marker(&bytes))
     }

@@ -72,9 +72,8 @@ impl AutoStyleStore {
             in_path => match (in_path, probe(&self.in_host).await) {
                 (_, Yes) | (No(_), Denied) | (Forbidden, Denied | Forbidden) => AddressStyle::Host,
                 (Yes | Denied, _) => AddressStyle::Path,
-                // Requests failed both with the bucket name in the path and with it in the host name. Report the error of the first form,
-                // because most endpoints have no host names for buckets. Wrap the error, so that status 404 is not mistaken for a missing
-                // object.
+                // Neither address style worked (bucket name in the path, or in the host name). Prefer the error of the path style, because
+                // most endpoints have no host names for buckets. Wrap the error, so that status 404 is not mistaken for a missing object.
                 (No(error) | Failed(error), _) | (Forbidden, No(error) | Failed(error)) => {
                     return Err(Error::Generic { store: "S3", source: Box::new(error) });
                 }

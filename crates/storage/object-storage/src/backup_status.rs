@@ -21,8 +21,8 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The results of the latest backups, as they are stored in the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupStatus {
-    /// The worst case over all destinations and tenants: the oldest time of a last success, and the newest time of a failure. Flamelake
-    /// 0.3.0 reads and writes only these two times.
+    /// The worst case over all destinations and tenants. Its success time is that of the backup that has gone longest without a success,
+    /// and its failure time is that of the most recent failure. Flamelake 0.3.0 reads and writes only these two times.
     #[serde(flatten)]
     pub worst: LastBackupSuccessAndFailure,
     /// The results by backup destination, and then by tenant.
@@ -68,8 +68,8 @@ pub enum BackupOutcome {
 
 impl BackupStatus {
     fn apply(&mut self, run: &BackupRunResult) {
-        // Flamelake 0.3.0 stored only one time for the last successful backup. Use that time for each destination and tenant that has no
-        // entry of its own yet.
+        // A status that Flamelake 0.3.0 wrote has no entries per destination and tenant, only one time of the last successful backup. The
+        // new entries inherit that time.
         let inherited_ms = self.worst.succeeded_at_ms.filter(|_| self.places.is_empty());
         let before = self.places.remove(&run.place).unwrap_or_default();
         let mut entries = if run.covers_all { BTreeMap::new() } else { before.clone() };

@@ -9,8 +9,8 @@ use flamelake_runtime::clock::SharedClock;
 /// Limits the disk space that is kept free to the disk's size divided by this number, so that a small volume stays usable. For example, a
 /// 10 GiB disk keeps at most 0.5 GiB free.
 const RESERVE_SHARE: u64 = 20;
-/// A disk has plenty of space if more than this is free, beyond twice `storage.filesystem.reserve-bytes`. The measurement is then reused
-/// for a short time, in which the disk is assumed not to fill up by this amount.
+/// If the free space exceeds twice `storage.filesystem.reserve-bytes` by more than this margin, it is not measured again for
+/// `PLENTY_FOR_MS`. The disk is assumed not to fill up by this much in that time.
 const PLENTY_BYTES: u64 = 4 << 30;
 /// How long a measurement of the free disk space is reused if it found plenty of space. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;

@@ -12,7 +12,8 @@ use futures::future::{Either, select};
 
 /// Number of reads that earn the right to send one slow read a second time. With 20, at most one read in twenty is repeated.
 const READS_PER_HEDGE: u32 = 20;
-/// Maximum number of unused hedges that can be saved up while reads are fast.
+/// Maximum burst of hedges, which are second attempts at slow reads. While reads are fast, the allowance for hedges builds up to this
+/// number.
 const SAVED_MAX: u32 = 10;
 
 /// A token bucket that limits how many slow reads are sent a second time. All reads of a [`Bucket`](crate::Bucket)

@@ -7,8 +7,8 @@ use object_store::path::Path;
 
 use crate::{Bucket, StorageError};
 
-/// Sets the timeout for one page of a listing: it equals the timeout for reading an object of this size. A page can be slow, because the
-/// store has to skip over deleted versions to fill it.
+/// One page of a listing gets the same timeout as a read of an object of this size. A page can be slow, because the store has to skip over
+/// deleted versions to fill it.
 const PAGE_ALLOWANCE_BYTES: u64 = 64 << 20;
 
 impl Bucket {

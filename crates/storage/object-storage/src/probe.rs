@@ -30,12 +30,12 @@ pub struct StoreFeatureCheck {
 }
 
 impl Bucket {
-    /// Checks that the store's conditional creates are atomic. For each of several keys, the probe sends two concurrent
-    /// creates and then a third. Only one may succeed, the object must hold its bytes, and a listing must show it.
-    /// Otherwise the error says what to do. This takes about 40 small requests.
+    /// Checks that the store's conditional creates are atomic. For each of several keys, the probe sends two concurrent creates and then a
+    /// third. Only one may succeed, the object must hold its bytes, and a listing must show it. Otherwise the error says what to do. This
+    /// takes about 40 small requests.
     ///
-    /// A local folder on a full disk passes without being checked. Its data can still be read, and a folder that does
-    /// not support hard links could not create anything anyway.
+    /// A local folder on a full disk passes without being checked, so that its data can still be read. That is safe, because a folder
+    /// creates objects with hard links. Without support for those, creates fail instead of overwriting.
     #[boxed]
     pub async fn probe_put_if_absent(&self) -> Result<(), StorageError> {
         let name = format!("{:032x}", rand::random::<u128>());

@@ -90,7 +90,7 @@ struct Scan<'a> {
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessPushTimesAndSums>,
-    /// The summaries of pushes that were precomputed in the block, as far as the query uses them. Each inner slice holds rows with the same
+    /// The block's precomputed rows that the query uses, each of which summarises consecutive pushes. All rows of one slice have the same
     /// series and the same `owner`. If one push was split into several series, `owner` is the series under which that push is counted.
     stored: Vec<&'a [ProfileTotalsRow]>,
     /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
@@ -98,7 +98,8 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// Prepares the two scans of a partition. The first covers the pools, and the second covers the remaining series.
+    /// Prepares the two scans that find the pushes in a partition. The first covers the pools, which are groups of similar processes whose
+    /// pushes the block has already added up. The second covers the remaining series.
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
@@ -169,10 +170,11 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Adds each selected pool as if it were one process, with the labels of the pool's first process.
+    /// Adds each selected pool to the scan as if it were one process, with the labels of its first process. A pool is a group of similar
+    /// processes whose pushes the block has already added up.
     ///
-    /// Labels that differ within one push of a pool are added to `new_labels`. They must not be used to tell processes apart outside the
-    /// pool either.
+    /// Labels that differ within one push, such as `handler`, are added to `new_labels`. They describe samples, so they must not be used to
+    /// tell any processes apart, in a pool or not.
     fn add_pools(&mut self, members: &[ProfileTotalsRow], new_labels: &mut SampleLabelNames) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
@@ -206,8 +208,8 @@ impl<'a> Scan<'a> {
         self.gaps = gaps.iter().map(|gap| cells.clip_to_query_range(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
-            // Read the prefetched table of profiles, even though this call asks for no series. Reading decodes and caches the table.
-            // Otherwise every query would fetch it again.
+            // This call asks for no series, and serves only to decode and cache the table of profiles that was prefetched. Without it,
+            // every query would fetch that table again.
             source.profiles(part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
         for section in sections {

@@ -17,8 +17,8 @@ impl LeafMap {
     pub(crate) fn resolve(symbols: &dyn SymbolSource, skips: &[FunctionRegex]) -> Self {
         let count = if skips.is_empty() { 0 } else { symbols.function_node_count() };
         let mut leaves: Vec<u32> = (0..count).collect();
-        // Several of the regular expressions can apply to a stack. The first one that leaves at least one frame must win. So apply them in
-        // reverse order, and let earlier ones overwrite the results of later ones.
+        // The result for a stack comes from the first expression in `skips` that does not remove all of its frames. So apply the
+        // expressions in reverse order, and let earlier ones overwrite the results of later ones.
         for skip in skips.iter().rev() {
             let mut is_skipped = vec![None; symbols.name_count() as usize];
             let mut ends = vec![0; count as usize];

@@ -27,8 +27,8 @@ use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, R
 /// The values of the samples that a query selects in one partition, added up by call path. Only samples with a positive value count.
 #[derive(Default)]
 struct PartitionSum {
-    /// The summed values, usually as one call tree. For data in an ingester's memory, the tree's structure is reused from an earlier query.
-    /// Newer stacks go into a second tree.
+    /// The summed values, usually as one call tree. Data in an ingester's memory can need two. The first reuses the call paths that an
+    /// earlier query has built, and the second holds the newer stacks.
     trees: Vec<CallTreeOfDataSource>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
@@ -211,10 +211,11 @@ pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
         && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
 }
 
-/// Whether a query for per-function time series is answered from one cacheable sum of samples per partition.
+/// Whether a query for per-function time series can be answered from one cacheable sum of samples per partition. Among other conditions, it
+/// must need only one sum per service.
 ///
-/// That is not done if the query has a stack filter and requests only the total over all functions. Such a query needs no function names,
-/// so reading its samples directly is cheaper than building those sums.
+/// Returns false if the query has a stack filter and requests only the total over all functions. Such a query needs no function names, so
+/// reading its samples directly is cheaper than building those sums.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
     let needs_no_tree = series.functions.selects_nothing() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree

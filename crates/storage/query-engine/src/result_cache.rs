@@ -27,8 +27,8 @@ use xxhash_rust::xxh3::xxh3_128;
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// Estimated memory overhead of one cache entry, excluding its value.
 const ENTRY_BYTES: usize = 384;
-/// How many queries in a row spare an unused final result when they need room. The number exceeds the queries that one page of the web UI
-/// sends.
+/// How many times an unused final result (one computed from many blocks) is skipped when its turn for eviction comes. Each skip is called a
+/// reprieve. The number is higher than the number of queries that one page of the web UI sends.
 const FINAL_RESULT_REPRIEVES: u32 = 32;
 
 /// A value that can be stored in a [`SharedQueryResultCache`].
@@ -105,12 +105,14 @@ struct Entry {
     /// The value of the cache's access counter when this entry was last used.
     used: u64,
     used_at: Duration,
-    /// How often the entry is spared from eviction after each use. This is 0 for an intermediate result.
+    /// How many times eviction skips this entry while it stays unused. Each use resets `reprieves_left` to this number. It is 0 for an
+    /// intermediate result.
     reprieves_per_use: u32,
     reprieves_left: u32,
 }
 
-/// Whether an eviction spares the final results that have reprieves left.
+/// How an eviction treats final results, which were computed from many blocks. `Spare` skips such an entry a limited number of times, and
+/// `Evict` treats it like any other entry.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum FinalResults {
     Spare,
@@ -232,7 +234,8 @@ impl Access {
         dropped.extend(entries.remove(&slot));
         let is_final = entry.reprieves_per_use > 0;
         entries.add(slot.clone(), entry);
-        // A final result may evict what its own query has used. The new entry is safe from that, because the caller still holds its value.
+        // An intermediate result may evict only entries that were last used before its query began. A final result may evict newer entries
+        // too. The new entry cannot evict itself, because the caller still holds its value.
         let last_use = if is_final { entries.uses } else { self.began };
         let mut fits = entries.make_room(last_use, FinalResults::Spare, self.now, &mut dropped);
         if is_final && !fits {
@@ -265,7 +268,8 @@ impl Entries {
         true
     }
 
-    /// Spends one of an entry's reprieves to move it to the end of the eviction order. Returns false if it has none left.
+    /// Saves an entry from eviction for now, by moving it to the end of the eviction order. This decrements its `reprieves_left`. Returns
+    /// false, and leaves the entry in place, if that counter is already 0.
     fn grant_reprieve(&mut self, slot: &Slot) -> bool {
         let Some(entry) = self.by_slot.get_mut(slot).filter(|entry| entry.reprieves_left > 0) else { return false };
         entry.reprieves_left -= 1;

@@ -22,8 +22,8 @@ const SERIES_BETWEEN_PAUSES: usize = 2048;
 const PARTITION_SERIES: usize = 64;
 /// The shortest time bucket for which a query uses rollups (precomputed sums).
 ///
-/// The shortest rollups cover five minutes, but they never fit into a five-minute bucket. A rollup covers `[t, t + 5 min)` while a bucket
-/// covers `(t, t + 5 min]`, so the rollup's first instant is in the previous bucket.
+/// The shortest rollups cover five minutes, but they never fit into a five-minute bucket. A rollup from 12:00 to 12:05 includes its start,
+/// while a bucket with the same bounds excludes its start. The rollup's first instant is therefore in the previous bucket.
 const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// The time range, profile type and label selector of a query, prepared for testing many series.
@@ -108,8 +108,8 @@ impl<'a> SeriesFilter<'a> {
         self.type_id.is_none() && self.selects_only_by_service()
     }
 
-    /// Whether the selector matches only on the service. A partition's metadata then shows whether it has matching series, apart from their
-    /// times.
+    /// Whether the query filters by no label other than the service name, and not by process. A partition's metadata is then enough to tell
+    /// whether its series match, except for their time ranges.
     pub(crate) fn selects_only_by_service(&self) -> bool {
         self.processes.is_none()
             && self.selection.selector.matchers().iter().all(|matcher| matcher.name() == label_name::SERVICE_NAME)

@@ -18,8 +18,8 @@ use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, R
 
 /// Estimated memory per function node, including its share of the stacks and names.
 const NODE_BYTES: usize = 12;
-/// Decides when the cached tree of an ingester's call paths is rebuilt, because new stacks make it outdated. With 8, it is rebuilt when it
-/// lacks more than one eighth of the partition's stacks.
+/// Decides when the cached tree of an ingester's call paths is too outdated to reuse. With 8, the tree is rebuilt once it lacks more than
+/// one eighth of the partition's stacks.
 const GROWTH_SHARE: u32 = 8;
 
 impl CacheableQueryResult for FilteredSymbols {

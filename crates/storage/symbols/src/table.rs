@@ -187,9 +187,11 @@ impl Index {
         self.stacks.push(&mut rows.stacks, StackNode { parent, location, function_node })
     }
 
-    /// Returns the node of the function tree below which the functions of `location` are added. If `location` is the stack's first one with
-    /// a function name, that is the root, so the unnamed addresses before it are left out. Otherwise the start address of a thread would
-    /// separate stacks that users see as equal.
+    /// Returns the node of the function tree below which the functions of `location` are added. That is usually the node of the stack
+    /// `parent`.
+    ///
+    /// For the first location of a stack that has a function name, it is the root, which drops the unnamed addresses before it. For
+    /// example, `0x7f10;main` and `0x7f20;main` both become `main`, although their threads start at different addresses.
     fn function_node_above(&self, rows: &Rows, parent: u32, location: u32) -> u32 {
         let has_lines = |location: u32| !self.location_names.range(location).is_empty();
         if has_lines(location) {

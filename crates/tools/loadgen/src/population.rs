@@ -30,7 +30,7 @@ const DEPTH_MAX: usize = 128;
 /// The search for new stacks stops after this many consecutive attempts that yield no new stack.
 const MISSES_MAX: usize = 10_000;
 
-/// The samples of one profile: a stack and its values.
+/// The samples of one profile, each as a stack and its values.
 pub(crate) type Samples<'a> = Vec<(&'a Stack, Vec<i64>)>;
 
 /// The stacks on which a program spends CPU time, with the probability of sampling each one.

@@ -42,7 +42,7 @@ const HEALED_WITHIN: Duration = Duration::from_secs(240);
 const SWEPT_WITHIN: Duration = Duration::from_secs(200);
 /// The interval between two rounds of the final check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(4);
-/// After a simulated operator mistake, the final check has two more phases: wait for garbage collection, then restart every process.
+/// The two extra phases of the final check after a simulated operator mistake: wait for garbage collection, then restart all processes.
 const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
 /// Maximum number of events per run. A run with more is assumed to be in an endless loop, and fails.
@@ -643,7 +643,7 @@ impl Driver {
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
         let names = self.kinds.values().filter(|kind| **kind == ProcessKind::FrontEnd).count();
-        // A round counts only if it begins after every delete has finished, so that it would notice deleted profiles that come back.
+        // In phase 2, a round passes only if all deletes finished before it began, so that it can notice deleted profiles that return.
         let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
         let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
         let is_slow = self.final_check.phase == 1 || why.is_some();

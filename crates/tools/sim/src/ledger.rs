@@ -27,8 +27,8 @@ pub(crate) struct Ledger {
 struct FrameState {
     number: u32,
     service: &'static str,
-    /// Whether a delete request is allowed to remove this profile. A delete applies only up to a position in the write-ahead log, which it
-    /// stores as its *fence*. So the flag is set if a matching delete had not yet stored its fence when the profile was pushed.
+    /// Whether a delete request is allowed to remove this profile. A delete removes only what was pushed before it stored its *fence*, a
+    /// position in the write-ahead log. So this is true if the profile was pushed before a matching delete had stored its fence.
     may_be_deleted: bool,
     /// At least one push of this profile was acknowledged.
     acknowledged: bool,

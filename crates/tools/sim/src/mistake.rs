@@ -13,8 +13,8 @@ pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 /// A mistake that a simulated operator makes.
 #[derive(Clone, Debug)]
 pub(crate) enum Mistake {
-    /// Damages the objects of the tenant's catalog. The oldest objects stay intact, and `from` is their fraction of all objects. Each later
-    /// object is damaged with the probability `chance`. A damaged object is truncated if `cuts` is set, and deleted otherwise.
+    /// Damages the newer objects of the tenant's catalog. `from` is the fraction that stays intact: 0.25 spares the oldest quarter. Each
+    /// later object is damaged with the probability `chance`. A damaged object is truncated if `cuts` is set, and deleted otherwise.
     LoseCatalog { tenant: &'static str, from: f64, chance: f64, cuts: bool },
     /// Sets the retention of all tenants to one millisecond for the given duration.
     ShortenRetention(Duration),

@@ -78,7 +78,8 @@ pub(crate) fn draw(rng: &mut StdRng, layout: Layout) -> Plan {
     Plan { steps, names }
 }
 
-/// Adds deletes of one tenant. Most of them are sent at nearly the same time, and to different compactors.
+/// Adds one to three delete requests for one tenant to the plan. Most of them are sent at nearly the same time. If the run has two
+/// compactors, the requests alternate between them.
 fn add_deletes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, layout: Layout, length: f64) {
     let tenant = TENANTS.choose(rng).copied().unwrap_or("red");
     let together = seconds(rng, 20.0, length - 2.0);

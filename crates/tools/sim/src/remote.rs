@@ -20,8 +20,8 @@ use crate::world::{Event, ProcessId, World};
 
 /// The timeout of a call to another process.
 const TIMEOUT: Duration = Duration::from_secs(8);
-/// How long a called process waits for its list of cluster members to reach the version that the caller has. After that, it reports the
-/// version of its own list. The real server waits in the same way.
+/// How long the receiver of a call waits for its list of cluster members to become as recent as the caller's. After that, it reports the
+/// version of the list that it has. The real server waits in the same way.
 const NOTE_WITHIN: Duration = Duration::from_secs(1);
 
 /// The simulated implementation of [`MemberConnector`], through which one process calls the others in place of gRPC. Cheap to clone.

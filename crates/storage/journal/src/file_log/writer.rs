@@ -19,8 +19,8 @@ use crate::{JournalError, WriteAheadLogSegment};
 const ALLOCATE_STEP_BYTES: u64 = 8 << 20;
 /// Size of the first preallocation.
 const ALLOCATE_FIRST_BYTES: u64 = 256 << 10;
-/// Minimum size from which a fully flushed log file is replaced by a new file, so that the old one can be deleted. Smaller files stay in
-/// use, because starting a new file costs two syncs.
+/// A log file whose segments are all in blocks is replaced by a new file and deleted, but only if it has at least this size. A smaller file
+/// stays in use, because starting a new file costs two syncs.
 const ROTATE_COVERED_BYTES_MIN: u64 = 1 << 20;
 
 /// A request from the `FileLog` handle to the writer thread.

@@ -26,8 +26,8 @@ const FLUSH_BYTES_MAX: usize = 64 << 20;
 pub(super) struct Group {
     pub(super) packed: PackedBody,
     pub(super) waiting: Vec<PendingPush>,
-    /// The permit to write a segment, of which there is only one. It is released when this group of pushes has been written, so that the
-    /// next group can follow.
+    /// The permit to write a segment. Only one permit exists, so segments are written one at a time. It is released when this group of
+    /// pushes has been written.
     pub(super) turn: OwnedSemaphorePermit,
 }
 
@@ -61,8 +61,8 @@ pub(super) async fn run(
         let mut ready = std::pin::pin!(ready);
         let mut turn = gather(&mut fair_queue, &mut queue, flush_bytes, ready.as_mut()).await;
         let (waiting, packed) = pack(&mut packer, &shared.ingester, fair_queue.take(flush_bytes)).await;
-        // Without a permit to write, the group of pushes reached its size limit and was encoded early. It must still wait for the previous
-        // write to finish.
+        // `turn`, the permit to write, is missing if the group of pushes reached its size limit and was encoded early. The group must then
+        // still wait for the previous write to finish.
         if turn.is_none() {
             turn = ready.await;
         }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The list of unflushed log data combines consecutive segments into one item, to keep the list short. An item accepts no further segment
-/// once it has reached this size.
+/// Unflushed log data is tracked in steps, each of which covers consecutive segments, so that no record per segment is needed. A step takes
+/// no further segment once it has reached this size.
 const STEP_BYTES_MAX: u64 = 1 << 20;
-/// Minimum number of items into which the list of unflushed log data divides a full log (`log.bytes-max`). With that many items, the oldest
-/// part of the log can be flushed separately.
+/// Unflushed log data is tracked in steps of consecutive segments, and a full log (`log.bytes-max`) has about this many steps or more.
+/// Small steps let the ingester flush only the oldest part of the log.
 const STEPS_MIN: u64 = 64;
 
 #[derive(Debug)]

@@ -46,8 +46,8 @@ impl FetchWindow {
         self.fastest = self.fastest.min(took);
         if waited >= STALL.max(self.fastest.saturating_mul(STALL_FACTOR)) {
             self.size = (self.size / 2).max(REQUESTS_MIN);
-            // Keep the reduced concurrency for as long as this wait lasted. If the reduction was unnecessary, it then wastes less time than
-            // the wait itself did.
+            // Do not raise the number of concurrent requests again until as much time has passed as this stall lasted. An unnecessary
+            // reduction then costs less time than the stall itself.
             self.held_until = now + waited;
         } else if now >= self.held_until {
             self.size = (self.size + 1).min(self.size_max);

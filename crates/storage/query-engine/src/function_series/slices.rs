@@ -78,8 +78,9 @@ impl Slices {
         groups: &Groups,
         by_bucket: bool,
     ) -> Result<Self, ProfileSourceError> {
-        // A block can store precomputed sums for the whole service. If the query can use them, all series of the partition fall into the
-        // same `group_by` group. Each time bucket is then a batch of its own, so there is no need to count samples to size the batches.
+        // Shortcut for a block with precomputed sums of the whole service: read each time bucket as its own batch, without counting samples
+        // first. A query can use those sums only if all series of the partition fall into the same `group_by` group, so the first series
+        // gives the group.
         let stored =
             filter.sums.and(source.sums()).and_then(|block| block.meta().partitions.get(partition.part as usize));
         if let Some(stored) = stored.filter(|stored| stored.tables.service_step_s > 0)

@@ -28,7 +28,8 @@ impl StackFilterLocationMatcher<'_> {
             let end = if above.flags & !own & PRUNES == 0 { stack } else { above.end };
             stacks.push(MatchedStack { flags: above.flags | own, end });
         }
-        // Reject each stack that is ignored, misses a `focus` rule, or has no visible part.
+        // Reject a stack if an `ignore` rule matches it, if any `focus` rule does not match it, or if a `show_from` rule hides all of it.
+        // As in pprof, a `focus` rule names code that a stack must contain.
         let focus_rules = self.filter.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count();
         let required = STARTS | ((1 << focus_rules) - 1);
         stacks

@@ -41,7 +41,8 @@ impl SymbolTable {
     /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program
     /// therefore gets the same ids.
     pub fn import_stacks_ignoring_build_ids(&mut self, source: &dyn SymbolSource, values_by_stack: &mut [(u32, i64)]) {
-        // Mark the stacks in `values_by_stack` and their ancestors as `UNKNOWN`. Only those are interned.
+        // Select the stacks to copy: those in `values_by_stack`, and their ancestors. Their entries in `ids` are set to `UNKNOWN`, meaning
+        // that they still need an id in this table.
         let mut ids = vec![ROOT; source.stack_count() as usize];
         values_by_stack.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
         for stack in (1..source.stack_count()).rev() {

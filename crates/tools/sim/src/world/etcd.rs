@@ -1,4 +1,5 @@
-//! The simulated etcd: the ring's in-memory store behind a faulty network. Leases expire by the true simulated time.
+//! The simulated etcd: the in-memory store of cluster members (`InMemoryMemberStore`) behind a faulty network. Leases expire by the true
+//! simulated time, not by the clock of any process.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,7 +22,7 @@ use crate::world::{ETCD, Event, ProcessId, World};
 
 /// The timeout of a call to etcd.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A watch fails when the link to etcd is still cut after this many consecutive checks.
+/// A process's watch on etcd keys fails once this many consecutive checks have found its network link to etcd cut.
 const LINK_CHECKS_MAX: u32 = 6;
 
 /// The state of the etcd cluster.

@@ -287,8 +287,8 @@ impl ObjectStore for SimStore {
             let keys: Vec<String> = locations.iter().map(ToString::to_string).collect();
             let left = store.world.draw(|rng| if rng.random_bool(0.1) { rng.random_range(0..=keys.len()) } else { 0 });
             let work = move |objects: &mut Objects, _| {
-                // If the bulk delete fails partway, every second key survives instead of the last keys. This leaves gaps in a sequence of
-                // numbered objects.
+                // A bulk delete that fails partway leaves every second key behind (the first, the third and so on), up to `left` keys. That
+                // creates gaps in a sequence of numbered objects, which simply stopping early would not.
                 let is_left = |at: usize| keys.len() > 1 && at.is_multiple_of(2) && at / 2 < left;
                 for key in keys.iter().enumerate().filter(|(at, _)| !is_left(*at)).map(|(_, key)| key) {
                     if objects.objects.remove(key).is_some() {
