@@ -164,8 +164,9 @@ fn measures(
             let (head, factor) = cpu.head(source, period_ns);
             Ok(vec![(cpu.name, head, events, factor)])
         }
-        // Store the number of events and, if the output has periods, their sum. The number shows how reliable that sum is. It gets the
-        // sample type `samples`, except for a tracepoint without periods, where the type is the event's name.
+        // Store a profile of event counts, with the sample type `samples`. If the output has periods, such as cycles per event, store their
+        // sums as a second profile. The counts show how reliable those sums are. For a tracepoint without periods, the counts use the
+        // event's name as their sample type.
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());

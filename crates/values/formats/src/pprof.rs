@@ -259,7 +259,7 @@ struct Repair<'a> {
     files: bool,
     /// If true, a function whose source file has an absolute path is also renamed to `<file> <function>`.
     absolute_files: bool,
-    /// If true, overwrite the id of the n-th function with the id of the n-th location.
+    /// If true, give the n-th function the id of the n-th location. This repairs .NET profiles in which every function has the id 0.
     ids: bool,
     /// Replace dashes in sample type names with underscores.
     dashes: bool,

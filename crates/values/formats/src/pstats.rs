@@ -101,9 +101,9 @@ impl<'a> Reader<'a> {
             self.graph.calls.push(Call { caller, callee, weight });
         }
         if calls > known_calls {
-            // Attribute the time that the known callers do not account for to unknown callers. In a call cycle, the times of the known
-            // callers overlap and can exceed the total. The unknown callers therefore get at least 1 % of the time that their calls would
-            // take on average.
+            // Some calls came from callers that the file does not list. Give them the time that remains after subtracting the known
+            // callers' time. With recursion, the known callers' times overlap, so the remainder can be negative. Therefore give these calls
+            // at least 1 % of the time that as many average calls would take.
             self.graph.outside[callee] = (total - known_total).max(total * (calls - known_calls) / calls / 100.0);
         }
         Some(())

@@ -36,8 +36,8 @@ pub(crate) struct SeriesList {
 }
 
 impl SeriesList {
-    /// The total size of all series from one file is limited to this factor times the size limit of one profile. The size limit of a
-    /// request body also applies to that total.
+    /// All series from one file together may be this many times as large as the size limit of one profile. The size limit of a request body
+    /// also applies to their total.
     const PER_PROFILE_MAX: usize = 8;
 
     pub(crate) fn new(limits: DecodeLimits) -> Self {

@@ -21,7 +21,8 @@ const CPU: SuffixProfileType =
     SuffixProfileType { name: "process_cpu", kind: "samples", unit: "count", scaled: Some("cpu") };
 
 impl SuffixProfileType {
-    /// Like [`split_suffix`](Self::split_suffix), but defaults to `cpu` if the name has no type suffix.
+    /// Splits an application name such as `shop.inuse_space` into the service name and the profile type. The type is `cpu` if the name has
+    /// no known type suffix.
     pub(crate) fn split_suffix_or_cpu(app: &str) -> (&str, Self) {
         let (service, stated) = Self::split_suffix(app);
         (service, stated.unwrap_or(CPU))

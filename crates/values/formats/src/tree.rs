@@ -63,12 +63,12 @@ pub(crate) fn tree(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
 
 /// A trie node that still has unread children.
 struct OpenNode {
-    /// The length of the folded-stack text from the root to this node. The field `complete` is the length of that text up to and including
-    /// its last `;`.
+    /// The length in bytes of the folded-stack text from the root to this node. The next field, `complete`, counts only up to and including
+    /// the last `;`. For `main;ru`, `key` is 7 and `complete` is 5.
     key: usize,
     complete: usize,
-    /// The folded-stack text of this trie node can end in the middle of a frame name. This is the node of its last complete frame in the
-    /// resulting tree of stacks.
+    /// The node in the output tree for the last complete frame of this trie node's text. For the text `main;ru`, which may continue as
+    /// `main;run`, it is the node of `main`.
     node: u32,
     children: u64,
 }

@@ -36,8 +36,8 @@ pub struct PushTimesAndSumsQuery {
     pub profile_ids: Vec<ProfileId>,
     /// Label names to group the sums by.
     pub group_by: Vec<String>,
-    /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is at least 1. Cells
-    /// start at multiples of this length, and a summary never includes pushes from two cells.
+    /// The width of the time buckets ("cells") by which pushes are summarised, in milliseconds, at least 1. Buckets start at multiples of
+    /// this width. With 60,000, a summary never includes pushes from two different minutes.
     pub cell_ms: i64,
     /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
     /// series is identified.
@@ -80,14 +80,14 @@ impl ConsecutivePushesSummary {
         }
     }
 
-    /// Merges `next` into this summary if possible, and returns whether it did. `next` must not begin before this summary.
+    /// Merges `next` into this summary of pushes if possible, and returns whether it did. `next` must not begin before this summary.
     ///
-    /// Time is divided into intervals of `summary_interval_ms`. The summaries are merged if both begin in the same interval, and at most
-    /// two minutes separate them.
+    /// Both must begin in the same time bucket, such as the same minute if `bucket_width_ms` is 60,000. In addition, `next` must begin at
+    /// most two minutes after this summary ends.
     #[inline]
-    pub fn try_merge_next(&mut self, next: &Self, summary_interval_ms: i64) -> bool {
+    pub fn try_merge_next(&mut self, next: &Self, bucket_width_ms: i64) -> bool {
         let belongs = next.first_ms.abs_diff(self.first_ms)
-            < (summary_interval_ms - self.first_ms.rem_euclid(summary_interval_ms)) as u64
+            < (bucket_width_ms - self.first_ms.rem_euclid(bucket_width_ms)) as u64
             && next.first_ms <= self.end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS);
         if belongs {
             self.last_ms = self.last_ms.max(next.last_ms);
@@ -100,11 +100,11 @@ impl ConsecutivePushesSummary {
     }
 }
 
-/// Sorts summaries of pushes by time, and merges neighbours. Time is divided into intervals of `summary_interval_ms`. Two summaries are
-/// merged if both begin in the same interval, and at most two minutes separate them.
-pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, summary_interval_ms: i64) {
+/// Sorts summaries of pushes by time, and merges neighbours that begin in the same time bucket and are at most two minutes apart. Time
+/// buckets start at multiples of `bucket_width_ms`.
+pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, bucket_width_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
-    summaries.dedup_by(|next, summary| summary.try_merge_next(next, summary_interval_ms));
+    summaries.dedup_by(|next, summary| summary.try_merge_next(next, bucket_width_ms));
 }
 
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
@@ -113,11 +113,11 @@ pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, s
 pub fn add_push(
     summaries: &mut Vec<ConsecutivePushesSummary>,
     push: ConsecutivePushesSummary,
-    summary_interval_ms: i64,
+    bucket_width_ms: i64,
 ) {
     if !summaries
         .last_mut()
-        .is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, summary_interval_ms))
+        .is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, bucket_width_ms))
     {
         summaries.push(push);
     }
@@ -134,8 +134,8 @@ pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) 
 pub struct SampleSumsForGroupByValues {
     /// The values of the group-by labels.
     pub group: GroupByValues,
-    /// Pairs `(index of a push summary, sum)`, sorted by index. The sum adds up this group's sample values in the pushes of that summary,
-    /// and wraps on overflow. A summary has no pair if its pushes have no selected series in this group.
+    /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
+    /// the process's list `summaries`. Sums wrap on overflow. A run has no pair if its pushes have no selected series in this group.
     pub sums: Vec<(u32, i64)>,
 }
 
@@ -198,11 +198,11 @@ impl ProcessPushTimesAndSums {
 /// The result of a [`PushTimesAndSumsQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PushTimesAndSums {
-    /// The length in milliseconds of a time cell, the interval within which the pushes of a process are summarised. It is copied from the
-    /// query.
+    /// The width in milliseconds of the time buckets ("cells") by which pushes were summarised. It is copied from the query.
     pub cell_ms: i64,
-    /// Newly found labels that describe individual samples, such as a thread name. The query did not list them, so it could not identify
-    /// processes correctly. If there are any, the other fields are empty, and the query must be repeated with these labels added.
+    /// Labels that turned out to vary between the samples of one push, such as a thread name, and that the query's `sample_labels` lacks.
+    /// They would make one process look like several. If there are any, the other fields are empty, and the query must be repeated with
+    /// these labels added.
     pub new_sample_labels: SampleLabelNames,
     /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. A series holds
     /// snapshots if its profile type implies so, or if the client that pushed it declared so.
@@ -216,9 +216,9 @@ impl PushTimesAndSums {
     pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
-    pub fn new(summary_interval_ms: i64) -> Self {
+    pub fn new(bucket_width_ms: i64) -> Self {
         Self {
-            cell_ms: summary_interval_ms,
+            cell_ms: bucket_width_ms,
             new_sample_labels: SampleLabelNames::default(),
             has_states: false,
             processes: Vec::new(),

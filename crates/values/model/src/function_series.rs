@@ -69,7 +69,8 @@ impl FunctionSeriesQuery {
         last_point(self.selection.range, self.step_ms)
     }
 
-    /// Returns a query that reads the same profiles as this one, but sums them into a single time bucket.
+    /// Returns a query that merges all time buckets of this query into one. It reads the same profiles, including the `step_ms`
+    /// milliseconds before the time range that the first bucket covers.
     #[must_use]
     pub fn with_single_time_bucket(&self) -> Self {
         let last = self.last_point_time();

@@ -109,11 +109,11 @@ impl SelfAndTotalByFunction {
         *self = all;
     }
 
-    /// Copies the row `first` of another table, and some following rows whose names sort before `limit`. Returns the index of the next row
-    /// to copy.
+    /// Appends the row `first` of `other`, and some of the following rows whose names sort before `limit`. Returns the index of the next
+    /// row to copy.
     ///
-    /// Different services have different packages, so a merge often copies many consecutive rows from the same table. To need few
-    /// comparisons, the search looks twice as far ahead after each one. Rows that it stops short of are left for the next call.
+    /// Different services have different packages, so a merge often copies many consecutive rows from the same table. A galloping search
+    /// finds them with few comparisons, by advancing 1, 2, 4, … rows. It may stop early, and the next call then copies the rest.
     fn copy_rows_before(&mut self, other: &Self, first: usize, limit: &str) -> usize {
         let mut last = first;
         let mut step = 1;

@@ -68,10 +68,10 @@ impl TenantLives {
         self.find(tenant).number
     }
 
-    /// Counts how often a tenant with this name was removed while this process was running.
+    /// Counts how often a tenant with this name was removed since this process started.
     ///
-    /// Use the count as a key for state that is built during startup. The number of all removals is unsuitable for that, because it jumps
-    /// when the removals from before the start are loaded.
+    /// Use this count to key per-tenant state that is built during startup. Do not use the count of all removals ever. That count changes
+    /// when the history of removals is loaded, so the state would seem to belong to a removed tenant.
     pub fn count_removals_since_process_start(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
@@ -93,8 +93,8 @@ impl TenantLives {
         }
     }
 
-    /// Records that the tenant removals from before this process started have been loaded. From now on, each change in a tenant name's
-    /// number of removals counts as a newly observed removal.
+    /// Records that the history of tenant removals has been loaded at startup. From now on, a change in a tenant name's number of removals
+    /// counts as a removal that happened while this process was running.
     pub fn mark_earlier_removals_loaded(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }

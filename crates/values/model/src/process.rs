@@ -95,10 +95,10 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
     hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant_for_process_fingerprint)
 }
 
-/// Returns the hash of a tenant name, which [`fingerprint_process`] combines with the hash of a process's other labels by XOR.
+/// Hashes a tenant name. [`fingerprint_process`] XORs this hash into its result if the process has a tenant label.
 ///
-/// Series on ingesters and store-gateways have no tenant label. A querier therefore removes the tenant's hash from each fingerprint before
-/// it sends a process filter to those servers.
+/// Series on ingesters and store-gateways have no tenant label, so their fingerprints lack this hash. Before a querier sends fingerprints
+/// to those servers, it XORs the hash in again, which cancels it.
 pub fn hash_tenant_for_process_fingerprint(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }

@@ -4,9 +4,11 @@
 use crate::query::PartialQuery;
 use crate::{Labels, ProfileType, label_name};
 
-/// Returns the label names that a label query requests, if a list of services and their profile types is enough to answer it. That is so if
-/// the query has no matchers and no profile type. In addition, each requested label must be derivable from a service name and a profile
-/// type id.
+/// Checks whether a label query can be answered from the list of services and their profile types, without reading any series. If so,
+/// returns the requested label names.
+///
+/// The query must have no matchers and no profile type. It must request only labels that follow from a service name or a profile type id,
+/// such as `service_name` or `__unit__`.
 pub fn requested_labels_if_answerable_from_service_list(query: &PartialQuery) -> Option<&[String]> {
     use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_SERVER_COPY};
     let (selection, names) = match query {

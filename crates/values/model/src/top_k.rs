@@ -77,7 +77,8 @@ impl CallTreeSet {
         self.trees.iter().map(CallTreeOfDataSource::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    /// Returns the memory of the trees in bytes, without their [call tries](Self::call_tries).
+    /// Returns the bytes of memory that the trees use, excluding their [call tries](Self::call_tries), which hold the call paths of the
+    /// unmerged trees.
     pub fn memory_bytes_without_tries(&self) -> usize {
         self.trees.iter().map(CallTreeOfDataSource::memory_bytes_without_trie).sum::<usize>()
             + self.merged.memory_bytes()
@@ -92,7 +93,7 @@ impl CallTreeSet {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
     }
 
-    /// Lists the call trie of each unmerged tree.
+    /// Lists the call trie of each unmerged tree. A call trie holds a tree's call paths without their values.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
         self.trees.iter().map(CallTreeOfDataSource::trie)
     }
@@ -110,9 +111,10 @@ impl CallTreeSet {
     /// trees beyond the limit cost time to merge.
     pub fn add_within_memory_limit(&mut self, mut tree: CallTreeOfDataSource, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
-        // Two kinds of tree are not merged here. One is a tree that a server has truncated to its heaviest nodes. Merging would lose its
-        // upper bound for the omitted nodes. The other is a complete tree from another server, unless the querier needs all nodes. The
-        // server sent that tree only because it fits the querier's memory limit.
+        // Two kinds of tree stay unmerged even if they exceed the memory limit:
+        // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
+        // - A complete tree from another server, which has already checked that it fits the querier's memory. Such a tree may still be
+        //   merged if the querier needs all nodes.
         let stays_apart =
             tree.bound() > 0 || (tree.trie().is_from_other_process() && !self.demand.requests_all_nodes());
         if !stays_apart && self.weigh(&tree) > room {
@@ -189,8 +191,8 @@ impl CallTreeSet {
         self.merged
     }
 
-    /// Merges the complete trees into a single tree with its own call trie. This form takes the least memory, and is the fastest for later
-    /// queries to reuse. Returns false and leaves the trees unmerged if the result would need more than twice `bytes_max`.
+    /// Merges the complete trees into a single tree. This form takes the least memory, and is the fastest for later queries to reuse.
+    /// Returns false and leaves the trees unmerged if merging would need more than twice `bytes_max`.
     pub fn try_merge_into_single_tree(&mut self, bytes_max: usize) -> bool {
         let mut trees = std::mem::replace(self, Self::new(self.demand.clone())).into_trees();
         if let [tree] = &mut trees[..] {

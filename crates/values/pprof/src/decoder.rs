@@ -39,8 +39,8 @@ pub struct ProfileStats {
     pub time_nanos: i64,
 }
 
-/// The strings and the content hash of a profile that was converted from another format to [`ProfileTables`]. For a pprof profile, the
-/// bytes of its message serve both purposes.
+/// The string data and the content hash of a profile that was converted from another format to [`ProfileTables`]. A pprof profile needs
+/// neither: its encoded message holds its strings and identifies its content.
 #[derive(Debug)]
 struct TableContent {
     texts: Vec<u8>,
@@ -267,10 +267,10 @@ impl ProfileDecoder {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
-    /// Writes one profile frame per distinct `service_name`, sorted by that name. Groups that the caller removed from `grouped_samples` are
-    /// skipped.
+    /// Builds the normalised profiles that are sent to ingesters (`ProfileFrame`), one per `service_name`, sorted by that name. Groups
+    /// that the caller removed from `grouped_samples` are skipped.
     ///
-    /// All profile frames get the same id, because an ingester identifies a profile by service and id together.
+    /// All of them get the same id, because an ingester identifies a profile by service and id together.
     ///
     /// # Errors
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
@@ -285,7 +285,8 @@ impl ProfileDecoder {
         self.writer.frames(&source, grouped_samples, id)
     }
 
-    /// Runs all steps from pprof bytes to profile frames. It applies no relabel rules and does not check labels.
+    /// Runs all steps that turn pprof bytes into the normalised per-service profiles that are sent to ingesters. It applies no relabel
+    /// rules and does not check labels.
     ///
     /// # Errors
     /// The error of the first step that fails.

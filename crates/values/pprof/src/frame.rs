@@ -171,7 +171,7 @@ pub struct ProfileFrame {
     pub period: i64,
     /// The table that every [`StringRef`] points into.
     pub strings: StringTable,
-    /// The value of the label `service_name`, by which stored data is partitioned. It is the same for all samples of this profile frame.
+    /// The value of the label `service_name`, by which stored data is partitioned. It is the same for all samples of this profile.
     pub service_name: StringRef,
     /// Value of label `__name__`.
     pub name: StringRef,

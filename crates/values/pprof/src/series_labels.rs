@@ -22,8 +22,8 @@ pub fn series_labels(frame: &ProfileFrame, group: &SampleRangeWithEqualLabels, s
     let period_kind = sanitise_profile_type_part(text(frame.period_type.kind));
     let period_unit = sanitise_profile_type_part(text(frame.period_type.unit));
     let name = sanitise_profile_type_part(group_name(frame, group));
-    // The label `__states__` lists all sample types of the profile that are snapshots, such as memory in use. A series has only one sample
-    // type. If that type is listed, reduce the label to it, and otherwise remove the label.
+    // The label `__states__` lists the profile's sample types that are snapshots, as in `inuse_space:inuse_objects`. A series has only one
+    // sample type. If the label lists that type, keep only that type as its value. Otherwise remove the label.
     if labels
         .remove(label_name::SNAPSHOT_SAMPLE_TYPES)
         .is_some_and(|states| states.split(':').any(|state| state == kind))

@@ -70,10 +70,11 @@ impl SetIds {
     }
 }
 
-/// Reads a span id and a trace id from the labels of the whole push, where they apply to all samples. Returns these ids and the remaining
-/// labels.
+/// Reads a span id and a trace id from the labels of the whole push, where they apply to all samples. Returns these ids and the labels to
+/// store.
 ///
-/// Only a `profile_id` label that holds a span id is removed. SDKs send a new value with each push, and each value would create a series.
+/// The returned labels lack `profile_id` if it holds a span id, because SDKs send a new value with each push, and each would create a
+/// series. All other labels are kept.
 fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);

@@ -14,8 +14,8 @@ const OTHER: &str = "other";
 /// mapping. The name cannot clash with a real path, because it contains a zero byte.
 const TRUNCATION_MARKER: &str = "\0cut";
 
-/// Summary figures of a truncated flame graph. Servers can truncate the stacks of a pprof result in advance, to the paths that this flame
-/// graph shows. The querier compares the merged profile with these figures to verify that both come from the same samples.
+/// The figures that a merged pprof profile must have if servers truncated its stacks in advance, to the paths that a flame graph shows.
+/// They are taken from that flame graph. If they differ, the flame graph and the profile were not built from the same samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedTruncationResult {
     /// The sum of all sample values.

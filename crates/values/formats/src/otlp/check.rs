@@ -83,8 +83,8 @@ fn check_tables(tables: &Dictionary) -> Result<(), String> {
     })
 }
 
-/// The size of each stack and each attribute in the request's dictionary, in the unit of [`LOCATIONS_MAX`]. The sizes are computed once,
-/// because many samples may refer to the same stack or attribute.
+/// How much each stack and each attribute in the request's dictionary counts towards [`LOCATIONS_MAX`]. A stack counts 1 per location and 1
+/// per source line. The counts are computed once, because many samples may refer to the same stack or attribute.
 struct Weights {
     stacks: Vec<usize>,
     attributes: Vec<usize>,

@@ -19,10 +19,10 @@ pub(super) struct ProfileKind {
     factor: i64,
 }
 
-/// The start times of those profiles in an OTLP scope that measure CPU time.
+/// The start times of the CPU-time profiles in one OTLP scope. They are used to avoid counting the same CPU time twice.
 ///
-/// A Go CPU profile has both sample counts and CPU time, and collectors split it into two profiles with the same start time. Sample counts
-/// are normally converted to CPU time. For such a pair they must not be, or the time would count twice.
+/// Collectors split a Go CPU profile into two profiles with the same start time: one with sample counts, and one with CPU time. Sample
+/// counts are normally converted to CPU time, but not if their start time is in this set.
 pub(super) struct CpuProfileTimes(HashSet<u64>);
 
 impl CpuProfileTimes {

@@ -6,8 +6,8 @@ use std::fmt::Write as _;
 use crate::StatusError;
 use crate::function_regex::FunctionRegex;
 
-/// A source line within a function. If `inlined` is not empty, the position instead stands for the call to that function, which was inlined
-/// at this line.
+/// A source line within a function. If the field `inlined` names another function, the position stands for the inlined call to that other
+/// function on this line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FramePosition<'a> {
     /// The name of the function.

@@ -118,7 +118,7 @@ impl StackFilter {
                 || self.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count() > FOCUS_RULES_MAX
             {
                 return Err(format!(
-                    "the stack filter has too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus rules"
+                    "the stack filter has too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus=… terms; remove or combine some"
                 ));
             }
         }

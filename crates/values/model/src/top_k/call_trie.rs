@@ -51,8 +51,8 @@ pub(super) enum Step {
 pub(super) struct Place {
     pub(super) node: u32,
     pub(super) name: u32,
-    /// An index into `forks`, the table of nodes that have several children. It refers to the first such node at or after this node. Until
-    /// that node, the only child of each node is the node with the next id.
+    /// Where the tree next branches: the index in `forks` of the first node, from this one on in preorder, that has several children. Each
+    /// node before that one has at most one child, whose id is the node's id plus 1.
     fork: u32,
 }
 

@@ -11,11 +11,11 @@ const UNKNOWN: u32 = u32::MAX;
 /// A placeholder in the mapping from one tree's ids to the ids that all trees share. It marks a node or name that has been queued for
 /// lookup, but has no shared id yet.
 const LISTED: u32 = u32::MAX - 1;
-/// Limits the size of the cached mappings from each call trie's nodes to the path ids that all trees share. The cache is cleared when its
-/// nodes outnumber the distinct paths by this factor. It is never cleared below [`KEPT_NODES_MIN`] nodes.
+/// Limits the cache that maps the nodes of each input tree to their path ids in the union. With 8, the cache is cleared once it holds more
+/// than 8 nodes per distinct path. It is never cleared below [`KEPT_NODES_MIN`] nodes.
 ///
-/// The factor is large enough for a query over the last hour in a cluster. Such a query reads seven call tries per program: four from
-/// blocks and three from the memory of ingesters.
+/// 8 is enough for a query over the last hour in a cluster. Such a query reads seven trees per program: four from blocks and three from the
+/// memory of ingesters.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
 

@@ -49,8 +49,8 @@ impl<'a> FunctionSumCalculator<'a> {
             while let Some((_, below)) = waiting.pop_if(|(parent, _)| *parent == node) {
                 total = total.wrapping_add(below);
             }
-            // On the way to the root, the running total changes only at a node that has a self value or a further child. Find the next such
-            // node.
+            // Walk up towards the root. The running total changes only at a node that has its own self value, or that has another finished
+            // subtree in `waiting`. Find the next such node.
             let next = last(values).max(last(&waiting));
             loop {
                 // A recursive call must not count again. Multiply by 0 instead of branching, because the CPU could not predict the branch.

@@ -59,7 +59,8 @@ impl HeaviestNodesOfAllServers<1> {
         self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
 
-    /// Lists the shown paths, without values, for sending to other processes. Returns `None` if the list is too large to send.
+    /// Lists the call paths that the flame graph displays, without values, for sending to other servers. Returns `None` if the list is too
+    /// large to send.
     pub fn to_shown_path_list(&self) -> Option<HeaviestNodesOfOneServer> {
         Some(HeaviestNodesOfOneServer::from_tree_paths(&self.0.paths()))
             .filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)

@@ -8,12 +8,12 @@ use super::{CallTreeOfDataSource, CallTreeSet, CallTrie, CallTriesCachedByQuerie
 use crate::StatusError;
 use crate::tree::Tree;
 
-/// A server sends its whole tree if the tree has at most this factor times the number of nodes that the querier requested. Truncating such
-/// a small tree would not pay off, because a truncated result usually makes the querier send a second request.
+/// A server sends its whole tree if it is not much larger than requested. With 6, a request for 1,000 nodes returns the whole of a tree
+/// with up to 6,000. Truncating such a tree would not pay off, because the querier would usually need a second request.
 const WHOLE_FACTOR: usize = 6;
-/// A server also sends its whole tree if the tree has at most this factor times the nodes of the truncated result. The truncated result can
-/// be much larger than requested. It includes all nodes that tie with the lightest, and all nodes above the total that the querier
-/// specified.
+/// A server also sends its whole tree if truncation saves little. With 3, that is the case if the truncated result keeps at least a third
+/// of the nodes. That result can be much larger than requested. It includes all nodes that tie with the lightest, and all nodes above the
+/// request's `floor`.
 const WHOLE_FACTOR_OF_TAKEN: usize = 3;
 /// The estimated bytes of memory per node when trees are fully merged by function name.
 const MERGED_NODE_BYTES: usize = 24;
@@ -41,9 +41,9 @@ impl Default for HeaviestNodesRequest {
 }
 
 impl HeaviestNodesRequest {
-    /// Creates the first request that a flame graph query sends to the servers. It requests twice as many nodes as the flame graph shows.
-    /// If the servers have similar trees, one round is then enough. Any omitted node is too light to be shown, even when summed over all
-    /// servers.
+    /// Creates the first request that a flame graph query sends to the servers, for twice as many nodes as the flame graph shows. The
+    /// margin avoids a second round if the servers have similar trees. In that case, the omitted nodes are too light to be shown even when
+    /// summed over all servers.
     pub fn for_first_round(max_nodes: usize) -> Self {
         Self { heaviest: max_nodes.saturating_mul(2), floor: i64::MAX, listed: None, whole: None }
     }

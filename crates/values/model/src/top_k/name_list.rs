@@ -28,7 +28,8 @@ pub(super) struct NameList {
 enum Kinship {
     #[default]
     Unknown,
-    /// No list with mostly the same names was found. Later lists with similar names can be mapped to the ids of this list.
+    /// No list with mostly the same function names was found. This list therefore serves as a reference: later lists with similar names are
+    /// mapped to its ids.
     First,
     /// The reference list that has mostly the same names, and a mapping from this list's name ids to the ids in that list.
     Matched(Weak<NameList>, Arc<[u32]>),

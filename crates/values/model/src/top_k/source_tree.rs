@@ -14,8 +14,8 @@ use crate::function_series::FunctionSelector;
 use crate::function_sums::SelfAndTotalByFunction;
 use crate::tree::{ROOT_NODE, Tree};
 
-/// Decides when a tree counts as sparse. With 32, a tree is sparse if at most one in 32 nodes of its call trie has a self value. The tree
-/// then probably does not use most paths of the trie.
+/// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
+/// 32, it does so if at most one in 32 nodes of the shared trie has a self value in this tree.
 const SPARSE_SHARE: usize = 32;
 /// Decides how to find the functions that a query lists by name. With 8, binary search is used if the query lists at most an eighth of the
 /// tree's functions. Otherwise all names are scanned.

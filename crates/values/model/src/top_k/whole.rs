@@ -64,8 +64,8 @@ impl CallTriesCachedByQuerier {
         self.0.keys().copied()
     }
 
-    /// Whether the querier has this call trie. Returns false without hashing the trie if its id has not been computed yet. In that case
-    /// this process has never sent the trie.
+    /// Whether the querier has cached this call trie (the paths of a tree). A trie's id is computed no later than when the trie is first
+    /// sent. If it has no id yet, this returns false without computing one.
     pub fn contains(&self, trie: &CallTrie) -> bool {
         trie.known_id().is_some_and(|id| self.0.contains_key(&id))
     }
@@ -92,8 +92,9 @@ impl std::fmt::Debug for CallTriesCachedByQuerier {
 
 impl ConditionsForSendingCompleteTrees {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
-    /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them. If `wants_all` is set,
-    /// trees that are too large are merged into one instead.
+    /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
+    ///
+    /// `wants_all` says that the querier needs every node. Trees that are too large are then merged into one tree, which is returned.
     pub(super) fn choose(
         &self,
         trees: &[CallTreeOfDataSource],
@@ -106,7 +107,8 @@ impl ConditionsForSendingCompleteTrees {
             let kept_bytes = tree.trie().bytes_counted_in_querier_cache();
             bytes += kept_bytes.unwrap_or_else(|| tree.trie().memory_bytes());
             bytes += TREE_BYTES + tree.value_count() * VALUE_BYTES;
-            // A call trie that the querier does not cache is sent with every response, so its nodes count too.
+            // Count how many items must be sent. If the querier does not cache the tree's paths (its call trie), they are sent with every
+            // response, so count their nodes too.
             values += tree.value_count() + if kept_bytes.is_some() { 0 } else { tree.len() };
         }
         if bytes <= self.bytes_max && (values <= VALUES_MAX || wants_all) {

@@ -21,7 +21,7 @@ pub(super) const VERSION: u8 = 1;
 pub enum ProfileFrameError {
     /// The bytes were written by a newer release, or are not a profile frame at all.
     #[error(
-        "profile frame has the unknown version {found}, but this release reads only version {}; upgrade Flamelake",
+        "an encoded profile (as sent to an ingester) has the unknown version {found}, but this release reads only version {}; upgrade Flamelake",
         VERSION
     )]
     Version {
@@ -39,7 +39,8 @@ impl HasErrorCode for ProfileFrameError {
     }
 }
 
-/// The leading fields of an encoded profile frame, which can be read without decoding its samples and symbols.
+/// The id, service name and time of a profile in the encoding that is sent to ingesters. They can be read without decoding the samples and
+/// symbols.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfileFrameHeader<'a> {
     /// Id of the profile.
@@ -51,8 +52,7 @@ pub struct ProfileFrameHeader<'a> {
 }
 
 impl ProfileFrame {
-    /// Decodes a profile frame that [`encode`](Self::encode) wrote. Checks that every index is in range, but not that the stacks are
-    /// distinct.
+    /// Decodes a profile that [`encode`](Self::encode) wrote. Checks that every index is in range, but not that the stacks are distinct.
     ///
     /// # Errors
     /// If the format version is unknown or the bytes are damaged.

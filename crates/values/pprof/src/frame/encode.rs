@@ -7,7 +7,7 @@ use super::codec::VERSION;
 use super::{Function, Mapping, ProfileFrame, ValueType, deltas};
 
 impl ProfileFrame {
-    /// Appends the binary encoding of this profile frame to `out`.
+    /// Appends this profile to `out`, in the binary encoding that is sent to ingesters.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.reserve(self.bytes_estimate());
         out.push(VERSION);

@@ -1,5 +1,5 @@
-//! The string table of a profile frame while it is being built. UTF-8 is validated once at the end, which is several times faster than
-//! validating each string.
+//! The string table of a normalised profile (`ProfileFrame`) while it is being built. UTF-8 is validated once at the end, which is several
+//! times faster than validating each string.
 
 use super::{StringRef, StringTable};
 

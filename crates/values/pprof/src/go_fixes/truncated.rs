@@ -15,8 +15,8 @@ use crate::texts::StringBuffers;
 const WINDOW: usize = 24;
 /// Number of consecutive locations that two stacks must share to match.
 const KEY: usize = 16;
-/// A truncated stack is completed from another stack that contains its outermost locations. At most this many callers may be between those
-/// locations and the root of the other stack.
+/// Maximum number of missing callers that a truncated stack can take from one other stack. The other stack must contain the truncated
+/// stack's outermost locations, at most this many locations away from its own root.
 const SHIFT_MAX: usize = WINDOW - KEY;
 /// Maximum number of other stacks that are chained together to complete one stack.
 const LINKS_MAX: usize = 56;
@@ -41,8 +41,8 @@ fn is_candidate(profile: &ScannedProfile, texts: StringBuffers<'_>) -> bool {
     if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
 }
 
-/// Says where the missing callers of a truncated stack are found. `group` is the index of a group of stacks that share their outermost
-/// locations. The `shift` outermost of those locations are the missing callers.
+/// Says which other stacks supply the missing callers of a truncated stack. `group` is the index of a group of stacks that are identical
+/// near the root. Their first `shift` locations, counted from the root, are the missing callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     group: u32,
@@ -88,9 +88,9 @@ impl<'a> Windows<'a> {
         a.shift > b.shift || (a.shift == b.shift && from_root(a).lt(from_root(b)))
     }
 
-    /// Finds the missing callers for each group of stacks with the same outermost locations. They come from another group that contains the
-    /// same [`KEY`] locations, with further callers above them. The entry is `None` if no such group exists, and the stacks are then
-    /// treated as complete.
+    /// For each group of stacks that are identical near the root, finds another group that supplies its missing callers. That other group
+    /// must contain this group's outermost [`KEY`] locations, with further callers above them. The entry is `None` if no such group exists,
+    /// and the stacks are then treated as complete.
     fn owners(&self) -> Vec<Option<Owner>> {
         // Build a hash table of the sequences to search for, which are the outermost `KEY` locations of each group of stacks. Groups with
         // the same sequence share one entry, which is identified by the first of those groups.

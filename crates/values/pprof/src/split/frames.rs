@@ -22,17 +22,17 @@ use crate::texts::StringBuffers;
 /// The sorted labels of a stored series, except those that derive from its sample type.
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
 
-/// Maximum total size of the demangled names in one profile frame. Further names stay mangled.
+/// Maximum total size of the demangled names in one output profile. Further names stay mangled.
 const DEMANGLED_BYTES_MAX: usize = 16 << 20;
 
 /// The initial capacity of the map that interns label names and values.
 const LABEL_STRINGS: usize = 56;
 
-/// Writes profile frames, and maps the symbol indexes of the input profile to those of the output. The maps are reused from one profile
-/// frame to the next.
+/// Splits an input profile into one normalised profile (`ProfileFrame`) per service. It keeps maps from the input's symbol indexes to the
+/// output's, and reuses their memory for each output profile.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FrameWriter {
-    /// The string table of the profile frame that is being written.
+    /// The string table of the output profile that is being written.
     texts: UncheckedStrings,
     strings: Vec<u32>,
     /// Caches demangled names by the string index of the mangled name.
@@ -54,7 +54,7 @@ pub(crate) struct FrameWriter {
     order: Vec<u32>,
 }
 
-/// The normalised input profile, from which one profile frame per service is written.
+/// The normalised input profile, which is split into one output profile per service.
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
     pub(crate) profile: &'a ScannedProfile,
@@ -95,7 +95,7 @@ impl IdColumns {
 }
 
 impl FrameWriter {
-    /// Writes one profile frame per service, sorted by service name.
+    /// Builds one output profile (`ProfileFrame`) per service, sorted by service name.
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
@@ -467,7 +467,7 @@ fn is_empty(source: &Source<'_>, function: &RawFunction) -> bool {
     is_none(function.name) && is_none(function.system_name) && is_none(function.filename)
 }
 
-/// Interns the label names and values of the profile frame that is being written.
+/// Interns the label names and values of the output profile that is being written.
 struct LabelStrings<'a>(HashMap<&'a str, StringRef, foldhash::fast::RandomState>);
 
 impl<'a> LabelStrings<'a> {

@@ -56,7 +56,8 @@ impl Rebase {
     pub(super) fn address(self, address: u64) -> u64 {
         match address.checked_sub(self.original_start).filter(|offset| *offset < self.bytes) {
             Some(offset) => self.start.saturating_add(offset),
-            // A low address outside the mapping is taken to be relative to the file already, so it is the same in every process.
+            // Keep a low address that lies outside the mapping. It is assumed to be an offset into the binary, which is already the same in
+            // every process.
             None if address < FIXED_BELOW => address,
             None => 0,
         }
