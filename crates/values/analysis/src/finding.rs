@@ -299,7 +299,7 @@ pub struct Release {
 /// The response of `GET /api/v1/releases?service=&version=&limit=`.
 ///
 /// If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is
-/// `pending`, or `not_judged` if the service has no version label or is not watched.
+/// `pending`. It is `not_judged` instead if the service has no version label, or is not checked for findings in the background.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReleaseList {

@@ -66,7 +66,7 @@ pub struct BenchmarkCheckReport {
     pub removed: Vec<String>,
     /// The files and benchmarks that were not judged.
     pub skipped: Vec<SkippedBenchmark>,
-    /// The number of files that count as runs, for the old and the new build.
+    /// The number of profile files that were read as benchmark runs, for the old and the new build.
     pub files: [usize; 2],
 }
 

@@ -93,9 +93,11 @@ pub fn join_consecutive_reports(
     Some(report)
 }
 
-/// Joins the rates, averages or sums from the reports of consecutive time ranges. Each entry of `parts` holds a value to join, and the
-/// total of its report. By default, the result is averaged over the duration or the number of profiles of `parts`. If `whole` is given, its
-/// duration or number of profiles is used instead.
+/// Combines values (rates, averages or sums) from the reports of consecutive time ranges into one value. Each entry of `parts` pairs a
+/// value, such as that of one label group, with the total of the report that it comes from.
+///
+/// A rate is averaged over time, and an average over profiles. The divisor is the duration or profile count of `whole` if it is given, and
+/// otherwise that of the values in `parts`.
 fn join_readings(
     parts: &[(&AggregatedProfileValue, &AggregatedProfileValue)],
     whole: Option<&AggregatedProfileValue>,
@@ -168,8 +170,8 @@ fn join_groups(
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
     }
-    // Detect grouping by a label on individual samples. One profile can then be in several groups, so the groups together count more
-    // profiles than the total. In that case, a group that is missing from one of the joined reports counts as zero there.
+    // If the query groups by a sample label, such as the endpoint, one profile can be in several groups. This shows as groups that together
+    // count more profiles than the total. Each group is then averaged over all profiles, so it counts as zero in a report that lacks it.
     let shares_pushes = |piece: &&AggregatedProfileReport| {
         piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles
     };

@@ -127,8 +127,8 @@ impl Known {
         let [name, sample_type, unit] = parts(id);
         let sample_type = sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase();
         let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
-        // tcmalloc uses the same sample type for allocations and for memory in use. To tell them apart, `id` must be a snapshot type
-        // exactly if `self.usual` is one.
+        // tcmalloc uses the same sample type for allocations and for memory in use, but only the latter is a snapshot. So `id` and this
+        // kind's usual type must either both be snapshots, or both not be.
         self.sample_types
             .iter()
             .position(|one| *one == sample_type)

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 const HOURS_PER_YEAR: f64 = 365.0 * 24.0;
 const GIB: f64 = (1_u64 << 30) as f64;
-/// The currencies that are written with a sign before the amount. All others follow the amount.
+/// The codes and symbols of the currencies that are written with a symbol before the amount, as in `$48`. For other currencies, the code
+/// follows the amount.
 const SIGNS: [(&str, &str); 5] = [("USD", "$"), ("EUR", "€"), ("GBP", "£"), ("JPY", "¥"), ("INR", "₹")];
 
 /// The prices of CPU time and memory that are assumed for a tenant.

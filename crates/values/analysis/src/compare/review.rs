@@ -1,8 +1,9 @@
-//! Decides which of the functions that cost more are regressions, and which function to report as the cause.
+//! Decides which of the functions that cost more in the candidate than in the baseline are regressions, and which one to report as the
+//! cause.
 //!
-//! Each function has a t-test, which gives the size and the p-value of its growth. The remaining decisions use a [`Contrast`], which holds
-//! the baseline and the candidate prepared for the search for regressions. It finds reasons why a growth is not a regression, chooses the
-//! function to report, and explains that function's growth.
+//! A t-test per function gives the size and the p-value of its growth. A [`Contrast`], which compares the call trees of the baseline and
+//! the candidate, does the rest. It finds reasons why a growth is not a regression, chooses the function to report, and explains that
+//! function's growth.
 
 use std::ops::Range;
 
@@ -37,8 +38,8 @@ use crate::reading::AggregationMethod;
 const RELEASE_SECONDS: f64 = 1800.0;
 /// The result lists at most this many regressions, and at most this many functions whose growth does not count as a regression.
 const LISTED_MAX: usize = 100;
-/// Threshold for mentioning a function whose change is not statistically significant. It applies if the total cost grew faster than the
-/// traffic. The function's growth must be at least this fraction of the growth that traffic does not explain.
+/// When the total cost grew faster than the traffic, a function can be mentioned as a suspect even though its change is not statistically
+/// significant. Its growth must then be at least this fraction of the total growth that traffic does not explain.
 const SUSPECT_SHARE: f64 = 0.5;
 
 /// Whether the baseline and the candidate are two versions of a service, and have enough profiles for a verdict on the release. The
@@ -86,7 +87,8 @@ pub(super) struct Review<'a, 'b> {
     pub(super) is_release: bool,
     /// The smallest growth that counts, as a fraction of the baseline's total.
     pub(super) change_min: f64,
-    /// The baseline's total cost in the unit that is displayed. Multiplying a fraction by it gives an amount.
+    /// The baseline's total cost in the display unit, such as cores. It converts a growth from a fraction of that total into an amount in
+    /// that unit.
     pub(super) whole: f64,
 }
 
@@ -151,8 +153,8 @@ impl<'a> Review<'a, '_> {
             growth: lead.growth,
             explanation: None,
         }));
-        // `blamed` has two lists: the growths of self costs, and the growths including callees. Report the first list first, because the
-        // second also contains every caller of a slower function.
+        // List the functions whose self cost grew before those whose cost including callees grew. The latter are less specific, because
+        // they include every caller of a slower function.
         for mut estimates in blamed {
             estimates.sort_by(order);
             for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
@@ -176,9 +178,11 @@ impl<'a> Review<'a, '_> {
         match self.work.source {
             WorkSource::Controls => None,
             WorkSource::Unknown => Some(NonRegressionReason::UnclearWork),
-            // An even growth of all functions may come from a slower machine, and is then not a regression. There are two exceptions. If
-            // the total cost has not changed significantly, only single functions can fail a CI check, so ignoring them would let a real
-            // regression pass. And if there is new code, a slower machine cannot explain it.
+            // If all functions grew evenly under the same load, the machine may just have been slower, so the growth is normally excused.
+            // The next two arms are the exceptions:
+            // - The total cost did not change significantly. A CI check can then fail only because of a single function, so excusing them
+            //   all would hide a real regression.
+            // - The candidate runs new code, which a slower machine cannot explain.
             WorkSource::SameLoad if found.tested > 0 && !found.total_changed => None,
             WorkSource::SameLoad if self.contrast.is_some_and(|(contrast, _)| contrast.has_new_code()) => None,
             WorkSource::SameLoad => {
@@ -234,9 +238,10 @@ impl<'a> Review<'a, '_> {
             net.additional_cost() < SHOWN_FRACTION_MIN * growth.additional_cost()
                 && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
-        // A function is measured against the code beside it, so it seems to grow if one large function in that code became faster.
-        // `dominant` is the share of that code's cost that makes a function large. If the load is known to be the same, less traffic cannot
-        // explain the cheaper code. A real speed-up is then more plausible, so the threshold is lower.
+        // Traffic is estimated from the other code that serves the same requests. If one function dominates that code and became faster,
+        // traffic is underestimated, and the tested function wrongly seems slower. `dominant` is the share of that code's cost at which a
+        // function dominates it. It is lower if the load is known to be the same, because a speed-up is then the likelier reason for a
+        // drop.
         let dominant = if same_load { 0.5 } else { DOMINANT_SHARE };
         let has_faster_neighbour = || {
             self.work.kinds[0].controls >= ROBUST_COUNT_MIN
@@ -395,8 +400,8 @@ impl<'a> Review<'a, '_> {
     }
 }
 
-/// Whether the summary can omit a separate sentence about `regression`. It can if the first function that grew in `found.changed` is the
-/// regressed function, and its row already shows the whole growth.
+/// Whether the comparison's table of changed functions (`found.changed`) already shows `regression`, so that the summary needs no extra
+/// sentence about it. The regressed function must be the first row that grew, and that row must show nearly all of its growth.
 fn is_first_row(regression: &RegressionVerdictOnCandidate, found: &Comparison) -> bool {
     let mut rows =
         found.changed.iter().filter(|row| found.by == SelfOrTotalValue::Own || row.function == regression.function);

@@ -147,7 +147,8 @@ impl Comparison {
         growth + &caveat
     }
 
-    /// Returns a sentence that explains why the growth named in the summary is not a regression, or that the release has none.
+    /// Returns a sentence that says why no regression is reported. Either a function that the summary names grew for a harmless reason, or
+    /// no function of the release grew clearly enough.
     fn state_pass(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
         if self.is_uncorrected_for_traffic() {
             return None;
@@ -259,8 +260,8 @@ impl Comparison {
         if has_wide_work && (self.tested == 0 || named.is_empty()) {
             return None;
         }
-        // Omit the sentence about the change in cost. The sentence about the suspected regression is better, because it names a function of
-        // the application. The omitted one would name only the library functions that it calls.
+        // If the summary reports a suspected regression, a second sentence about uncorrected or untested costs adds nothing. It would name
+        // library functions, whereas the suspected regression names the application function that calls them.
         if self.suspicion.is_some() && (self.is_uncorrected_for_traffic() || self.tested == 0) {
             return None;
         }
@@ -314,8 +315,8 @@ impl Comparison {
             all[..=leader].rotate_right(1);
         }
         if let (SelfOrTotalValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
-            // All callers of a slower function grow by the same amount. The function itself is the one with the largest
-            // relative growth.
+            // A slower function and all its callers gain the same absolute cost. To single out the slower function, choose the one whose
+            // growth is largest relative to its previous cost.
             let proportion = |one: &CostChangeAtEqualWork| one.relative.map_or(f64::INFINITY, f64::abs);
             all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
             all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));

@@ -152,8 +152,8 @@ impl ComparisonTable {
             let has_overhead = values.iter().any(|(path, _)| table.places[*path as usize].is_none());
             let exact = exact.as_ref().or(has_overhead.then_some(&table.trie));
             let mut shares = exact.map_or_else(|| judged.clone(), |trie| trie.add_up(&values));
-            // The last entry is the sum of all functions of the garbage collector. The trie has no node for that sum, so copy it from
-            // `judged`, the shares that the t-tests use.
+            // The last entry of `shares` stands for all garbage collector functions together. The trie has no node for that combined entry,
+            // so take its value from `judged`, which holds the shares that the t-tests use.
             shares[judged.len() - 1] = judged[judged.len() - 1];
             for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.iter().zip(&judged)) {
                 for by in [OWN, TOTAL] {
@@ -244,8 +244,9 @@ impl ComparisonTable {
         ranked
     }
 
-    /// Returns how often the call tree branches along an average stack. The tree branches wherever a callee costs clearly less than its
-    /// caller. Functions in a chain without branches have nearly the same samples, so their t-tests are not independent.
+    /// Returns 1 plus the number of points at which an average stack branches. A callee counts as a branch if it has less than 80 % of its
+    /// caller's cost. This indicates how many independent t-tests a stack gives, because functions in an unbranched chain have nearly the
+    /// same samples.
     pub(super) fn count_branchings(&self) -> f64 {
         let cost = |node: usize| self.columns.iter().map(|it| it.cost_of(&self.call_paths.subtree(node))).sum::<f64>();
         let branches =
@@ -275,9 +276,10 @@ fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a 
     paths.names().zip(of_names).filter(|(_, sides)| *sides != 0).collect()
 }
 
-/// Assigns a number to each function, and returns the display names too. Names that differ only in a line number or an address are variants
-/// of one function. The display name is the stored name. If the baseline or the candidate has several variants, the line number or address
-/// is left out.
+/// Numbers the functions. Returns the display name for each number, and a map from stored names to numbers.
+///
+/// Stored names that differ only in a line number or an address get the same number. If the baseline or the candidate has several such
+/// names for one function, its display name omits the line number or address.
 fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
     let mut all = Vec::from_iter(names.into_iter().map(|(name, sides)| (stable_name(name), sides, name)));
     all.sort_unstable();

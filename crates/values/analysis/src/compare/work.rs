@@ -17,8 +17,8 @@ use crate::judge::noise::{ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, Variance, Weig
 /// must make up at least this fraction of the baseline's cost.
 const COMMON_MIN: f64 = 0.25;
 /// Minimum number of groups of unchanged call paths for estimating the traffic of one kind of request, such as one route. With fewer
-/// groups, one changed function could be mistaken for a change in traffic. The minimum applies to kinds of request that were learnt from
-/// earlier profiles.
+/// groups, one changed function could be mistaken for a change in traffic. One group is enough for a kind that contains the regression, or
+/// that was inferred from the shape of the call tree.
 const KIND_CONTROLS_MIN: usize = 3;
 
 /// The cost of a function in the baseline and in the candidate, corrected for the change in traffic.
@@ -48,9 +48,9 @@ impl Estimate {
 pub(super) struct KindGrowth {
     /// The number of such requests in the candidate, as a multiple of their number in the baseline.
     pub(super) growth: f64,
-    /// The relative variance of `growth` that sampling causes.
+    /// The variance of the estimate `growth` that is due to sampling noise, divided by the square of `growth`.
     pub(super) sampling: f64,
-    /// The relative variance of `growth` from causes other than sampling.
+    /// The variance of the estimate `growth` that is not due to sampling noise, divided by the square of `growth`.
     pub(super) variance: f64,
     /// The number of such requests in each row (time slice or process) of the table, in an arbitrary unit.
     pub(super) rows: Vec<f64>,
@@ -61,8 +61,8 @@ pub(super) struct KindGrowth {
 /// How the overall change in traffic between the baseline and the candidate was determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WorkSource {
-    /// The change in traffic is estimated from the growth of call paths whose code is presumed unchanged. If the load is known to be the
-    /// same, that growth shows how much slower or faster the machine was.
+    /// The change in traffic is estimated from the growth of call paths whose code is presumed unchanged (the *controls*). If the user has
+    /// said that the load was the same, the estimate corrects for a slower or faster machine instead.
     Controls,
     /// The user has said that the load is the same.
     SameLoad,
@@ -158,9 +158,9 @@ impl ControlReader<'_> {
         is_supported.then_some(all)
     }
 
-    /// Replaces the estimate of the traffic in `all` with one that is based on the self costs of functions. This is needed if the caller
-    /// did not search for a regression, and so could not exclude it. A slower function that is used in all call paths makes them all grow,
-    /// which would look like more traffic.
+    /// Re-estimates the growth in traffic from the self costs of functions instead of from call paths, and stores it in `all`. This is
+    /// needed if no regression was searched for and excluded beforehand. A slower function that every call path uses makes all paths grow,
+    /// which looks like more traffic. Among self costs, it is just one outlier.
     fn measure_by_functions(&self, all: &mut KindGrowth) {
         let functions = &self.table.functions;
         let own_costs =
@@ -176,8 +176,9 @@ impl ControlReader<'_> {
     fn assume_unchanged(&self, source: WorkSource) -> KindGrowth {
         let table = self.table;
         let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
-        // The t-test of a function uses only the function's share of each time slice. It therefore misses how the total cost varies between
-        // slices, so that variance is added here. If the load is known to be the same, the t-tests add it themselves.
+        // If the traffic is unknown, each time slice's total cost is used instead, so the t-tests see only each function's share of that
+        // total. They would miss the noise of the total itself, so compute its variance here. If the load is known to be the same, the
+        // t-tests already include that noise.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
             let levels = Vec::from_iter(table.columns_of(ComparisonRowScope::Slice(side)).map(level));
@@ -247,7 +248,8 @@ impl<'a> Work<'a> {
             }
         }
 
-        // A regression often calls shared functions, such as the allocator. Those grow too, so they cannot be presumed unchanged.
+        // List the call paths that cannot indicate traffic: the regression and the runtime's background tasks. Shared functions that these
+        // paths call, such as the allocator, grow with them, and so must not count as unchanged code.
         let disturbed = join_ranges([regression, &table.call_paths.list_background()].concat());
         let in_disturbed = [0, 1].map(|side| table.count_samples_in(side, |node| contains(&disturbed, node)));
         let is_control = |function: &usize| {
@@ -260,7 +262,8 @@ impl<'a> Work<'a> {
     }
 
     /// Returns the traffic growth of each kind of request, paired with that kind's share of the baseline's cost. The first entry has the
-    /// growth of all traffic together. Background tasks of the runtime, such as garbage collection, are added to its share.
+    /// growth of all traffic together. Its share covers the cost without a separate estimate, including background tasks of the runtime
+    /// such as garbage collection.
     pub(super) fn list_shares(&self) -> Vec<(&KindGrowth, f64)> {
         let before = &self.table.columns[0];
         let background = self.table.call_paths.list_background();

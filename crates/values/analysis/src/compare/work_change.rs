@@ -17,8 +17,8 @@ const WIDTH_MAX: f64 = 2.0;
 
 /// Estimates the overall change in traffic with its confidence interval. Returns `None` if the change is unknown.
 ///
-/// The variance between processes is multiplied by `process_weight`, which is smaller if more processes are averaged. For example, it is
-/// `1/2 + 1/4` if 2 processes are only in the baseline, and 4 only in the candidate.
+/// Pods run at different speeds, which widens the interval. `process_weight` scales the variance from that source, and is smaller if more
+/// processes are averaged. For example, it is `1/2 + 1/4` for 2 processes in the baseline and 4 other processes in the candidate.
 pub(super) fn state_work(
     work: &Work<'_>,
     subject: Option<MeasuredResource>,

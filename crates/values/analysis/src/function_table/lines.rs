@@ -40,7 +40,8 @@ impl FunctionCostTable {
         functions
     }
 
-    /// Lists the lines of a function, with a note if they come from different versions of its file.
+    /// Lists the cost of each source line of `function`. Also returns a caveat if line numbers are unreliable, for example because the
+    /// profiles come from different versions of the source file.
     pub fn list_line_costs(
         &self,
         function: &str,

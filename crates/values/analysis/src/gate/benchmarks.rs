@@ -24,8 +24,8 @@ pub(super) struct Benchmark {
     pub(super) is_mixed: bool,
 }
 
-/// Removes text files that only look like folded stacks, such as the output of `time`. A file is removed if its stacks
-/// have no calls while those of most other files do.
+/// Removes files that were parsed as folded stacks but are not profiles, such as the output of `time`, and returns them as skipped. They
+/// are recognised by having only stacks of one frame. Nothing is removed if most files are like that.
 pub(super) fn drop_stray_files(builds: &mut [Vec<BenchmarkRun>; 2]) -> Vec<SkippedBenchmark> {
     let has_calls = |run: &BenchmarkRun| {
         run.whole.is_empty() || run.whole.iter_with_name_ids().any(|(parent, ..)| parent != ROOT_NODE)

@@ -30,7 +30,7 @@ pub(super) fn list_benchmarks(tree: &Tree) -> BTreeSet<&str> {
     called_by_runner.filter_map(|(_, name, _)| find_benchmark_in(name)).collect()
 }
 
-/// Returns the name that Go prints for a benchmark.
+/// Removes the package from the name of a Go benchmark function, which gives the name that `go test` prints.
 pub(super) fn remove_package(benchmark: &str) -> &str {
     benchmark.rsplit('.').next().unwrap_or(benchmark)
 }

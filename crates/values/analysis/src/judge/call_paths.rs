@@ -19,9 +19,8 @@ use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 /// caller.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
-/// Up to this number of samples per tree, call paths are kept or dropped by their sample count instead of by their share. With shares, a
-/// single sample could be enough to keep a path of the smaller tree, but not a path of the larger tree. That bias would look as if cost had
-/// moved between paths.
+/// Up to this many samples per tree, the same minimum sample count decides in both trees whether a call path is kept. A minimum share would
+/// favour the smaller tree, in which a single sample can already reach it. That bias would look as if cost had moved between paths.
 const FEW_SAMPLES: f64 = 50_000.0;
 
 /// The result of mapping a node of an input tree onto [`CallPaths`], the call tree that the baseline and the candidate share.
@@ -358,7 +357,7 @@ pub(crate) fn intersect(left: &[Range<usize>], right: &[Range<usize>]) -> Vec<Ra
     both
 }
 
-/// The nodes that are not in a list of ascending, disjoint ranges.
+/// Returns the ranges within `0..nodes` that `paths` does not cover. The ranges in `paths` must be ascending and disjoint.
 pub(crate) fn complement(paths: &[Range<usize>], nodes: usize) -> Vec<Range<usize>> {
     let starts = std::iter::once(0).chain(paths.iter().map(|path| path.end));
     let ends = paths.iter().map(|path| path.start).chain([nodes]);

@@ -69,8 +69,8 @@ pub(crate) enum ContrastPurpose {
     Drift,
     /// One process is compared with its peers.
     Outlier,
-    /// A user has requested the comparison. Its verdict comes from separate t-tests. The test in this module finds the largest regression
-    /// for it, so that the regressed function can be excluded from the estimate of the traffic.
+    /// A user has requested the comparison. Its verdict comes from separate t-tests. This module's test finds the largest regression
+    /// beforehand, so that the regressed function does not distort the estimate of the traffic.
     Comparison { same_load: bool },
 }
 
@@ -116,7 +116,7 @@ pub(crate) struct DetectedRegression {
     pub(crate) measured: String,
     /// The actual and the expected cost of the function `measured`, in the profile's unit per second, such as CPU nanoseconds per second.
     pub(crate) growth: CostGrowth,
-    /// Further functions that cost more.
+    /// The names of the other functions that grew and help to explain the regression, besides `function`.
     pub(crate) others: Vec<String>,
     pub(crate) explanation: CostGrowthExplanation,
     /// The measurements on which the verdict is based, in a few sentences.
@@ -203,7 +203,8 @@ impl<'a> Contrast<'a> {
         Self { call_paths, sides, periods, history, kinds, handlers, grown, replaced, moved, occasion, subject }
     }
 
-    /// Returns how many additional samples a function needs to pass the thresholds in `bar`.
+    /// Returns the minimum number of additional samples for a function's growth to be reported. It is the strictest of `bar.of_total` and
+    /// the minimum share and rate for the measured resource.
     fn count_least(&self, bar: Bar) -> f64 {
         let candidate = &self.sides[1];
         let share_of_rate_min = self.subject.rate_min() / candidate.usage.total_of_all_processes();
@@ -357,16 +358,16 @@ impl<'a> Contrast<'a> {
             let expectation = self.expect(function);
             let cost = after.cost_of_paths(&expectation.judged);
             let rise = || STANDARD_ERRORS_MIN * self.estimate_variance(&expectation, cost, 0.0).sqrt();
-            // The growth `rise` is a fraction of the mean of the old and the new cost. Convert it to a fraction of the old cost, as the
-            // threshold `bar.of_function` is.
+            // Convert `rise` to a fraction of the old cost, so that it can be compared with the threshold `bar.of_function`. `rise` itself
+            // is relative to the mean of the old and the new cost: a doubled cost has a `rise` of 2/3, which becomes 1.
             let part = |rise: f64| (rise / (1.0 - rise / 2.0).max(0.1)).max(bar.of_function);
             (least..=after.total() / 2.0).contains(&cost).then(|| (cost * part(rise())).max(least) / after.total())
         };
         Some(quantile(self.list_large(least).filter_map(limit), 0.75)).filter(|limit| *limit > 0.0)
     }
 
-    /// Compares another set of profiles with the baseline, instead of the candidate. Returns the samples that `function` has in `column`,
-    /// and how many it would have there with unchanged code.
+    /// Returns the actual and the expected samples of `function` in `column`, which can be any set of profiles and not only the candidate.
+    /// The expected samples are those of the baseline, scaled to the traffic in `column`.
     pub(crate) fn measure(&self, function: &str, column: &CostColumn) -> CostGrowth {
         self.call_paths
             .find(function)
@@ -423,9 +424,9 @@ impl<'a> Contrast<'a> {
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
             SuspectFunction { function, growth: CostGrowth { actual: whole, expected: (whole - excess).max(0.0) } };
-        // Lower the threshold by one standard error if a function has few samples but grew very much in a release. The growth must pass the
-        // strict thresholds `EARLY`. This is safe for two reasons. Very few functions grow that much, so there are few chances for a false
-        // alarm. And with few samples, most noise is sampling noise, which has fewer extreme values than noise from traffic.
+        // In a release, require one standard error less of a function that has few samples but grew very much (by the size thresholds in
+        // `EARLY`). This rarely causes a false alarm, for two reasons. Very few functions grow that much. And with few samples, most noise
+        // is sampling noise, which has fewer extreme values than noise from traffic.
         let is_large = matches!(self.occasion, ContrastPurpose::Release { is_early: false, .. })
             && actual < 4.0 * SAMPLES_MIN
             && excess >= (EARLY.of_total * after.total()).max(EARLY.of_function * expected);
@@ -448,7 +449,8 @@ impl<'a> Contrast<'a> {
             own.rise() >= SHOWN_FRACTION_MIN * growth.rise()
                 && own.actual / column.total() * 10.0 >= actual / after.total()
         };
-        // Timers and metrics cost the same in a busy and in an idle process, so their share rises when the load falls.
+        // Detect background work, such as timers or exporting metrics, which costs the same in a busy and in an idle process. Its share
+        // rises when the load falls, so compare its absolute cost per process instead.
         let per_process = |side: &ContrastSide<'_>| {
             side.column.cost_of_paths(&expectation.judged) / side.column.total() * side.usage.per_process
         };

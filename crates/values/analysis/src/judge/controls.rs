@@ -15,18 +15,19 @@ use super::noise::{MEDIAN_SQUARE, ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, quanti
 /// request has at most about [`BUNDLES_MAX`] of them.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
-/// The number of samples that each group of call paths should have in the baseline or the candidate, whichever has fewer samples. With
-/// fewer, many groups have no samples by chance and are dropped. The remaining groups would then overstate the traffic.
+/// Target for the minimum number of samples in each group of call paths. It applies to the baseline or the candidate, whichever is the
+/// smaller profile. Smaller groups would often have no samples by chance and be dropped, so that the remaining groups would overstate the
+/// traffic.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
-/// The number of groups that the call paths of a very small profile are still cut into. To reach this number, a group may have fewer than
-/// [`SHORT_SIDE_SAMPLES`] samples.
+/// Keeps a very small profile from being cut into too few groups of call paths. If groups of [`SHORT_SIDE_SAMPLES`] samples would give
+/// fewer groups than this, they are made smaller.
 const BUNDLES_MIN: f64 = 64.0;
 /// A function is judged against call paths that are presumed unchanged. These must have at least `SAMPLES_MIN` samples, and at least the
 /// fraction `PART_MIN` of the function's cost.
 const SAMPLES_MIN: f64 = 50.0;
 const PART_MIN: f64 = 0.15;
-/// Two growth factors count as equal if they differ by at most this fraction. It is also the scale of the score that rates how well two
-/// factors agree. That score is 1 for identical factors, 0.5 at this difference, and near 0 for very different factors.
+/// Two growth factors count as equal if they differ by at most this fraction. For example, 1.00 and 1.05 are equal, but 1.00 and 1.10 are
+/// not.
 pub(crate) const RATIO_TOLERANCE: f64 = 0.07;
 
 /// Call paths whose code is presumed unchanged, like the control group of an experiment. The change in their cost shows how the traffic of
@@ -112,9 +113,9 @@ impl Controls {
         let best = |score: &dyn Fn(f64) -> f64| {
             self.bundles.iter().map(growth).max_by(|left, right| score(*left).total_cmp(&score(*right))).unwrap_or(1.0)
         };
-        // `vote_of_load` is the weight of the assumption that the load was constant. Raise it if most groups of call paths became cheaper,
-        // because their code was probably optimised. The alternative is unlikely: the load fell, and the other groups became slower by
-        // exactly as much.
+        // Choose the growth factor that most groups of call paths agree with. The factor for a constant load, `unchanged`, gets
+        // `vote_of_load` extra votes. It gets more if most groups became cheaper, because their code was probably optimised. Otherwise the
+        // load would have fallen while the other groups became slower by exactly as much, which is unlikely.
         let vote_of_load = if best(&support) < (1.0 - RATIO_TOLERANCE) * unchanged { 1.5 } else { 0.5 };
         let chosen = best(&|own| support(own) + vote_of_load * agree(own, unchanged));
         self.bundles.retain(|bundle| agree(chosen, growth(bundle)) >= 0.5);
@@ -252,9 +253,9 @@ impl ExpectedCost {
         let cost: f64 = self.parts.iter().map(|part| part.cost).sum();
         let mut reference = vec![0.0; history.columns.len()];
         for KindPart { cost: own, controls, .. } in &self.parts {
-            // `reference` is a weighted sum of the unchanged code of each kind of request. A kind's weight is its share of the function's
-            // cost. The weights are scaled so that `reference` has as many samples as were really recorded, because its sampling noise is
-            // derived from that number.
+            // `reference` holds, for each earlier time slice, the samples of the unchanged code that the function is compared with. Each
+            // kind of request is weighted by its share of the function's cost. The weights preserve the real number of samples in the
+            // baseline, because sampling noise is derived from that number.
             let weight = own / cost * whole / controls.cost();
             reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
         }
@@ -266,7 +267,7 @@ impl ExpectedCost {
         history.scatter(&history.series(&self.judged), &reference).cautious_variance()
     }
 
-    /// Returns the function's call paths for the kind of request in which it cost most in the baseline.
+    /// Returns the largest part of the function's cost in the baseline, where each part belongs to one kind of request, such as one route.
     pub(crate) fn main_part(&self) -> Option<&KindPart> {
         self.parts.iter().max_by(|left, right| left.cost.total_cmp(&right.cost))
     }

@@ -32,7 +32,7 @@ pub struct CostGrowth {
 }
 
 impl CostGrowth {
-    /// The additional cost.
+    /// Returns the actual cost minus the expected cost.
     pub fn additional_cost(self) -> f64 {
         self.actual - self.expected
     }
@@ -83,7 +83,8 @@ pub(crate) fn format_rate(subject: MeasuredResource, per_second: f64) -> String 
     format_rate_or_amount_with_unit(amount, unit)
 }
 
-/// Returns a sentence saying that all code below the request handler `handler` grew by `fraction`.
+/// Returns a sentence saying that the request handler `handler` and all its callees grew evenly by `fraction`, which can mean more requests
+/// or slower code.
 pub(crate) fn describe_doubt(handler: &str, fraction: f64) -> String {
     let percent = format_percent(fraction);
     format!("{handler} costs {percent} more, alike in all that it calls: more requests of this kind, or slower code.")

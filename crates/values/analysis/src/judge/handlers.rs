@@ -18,8 +18,8 @@ use super::runtime_work::LanguageRuntimeActivity;
 /// A call with at least this fraction of the program's cost, not counting garbage collection, is a *dispatcher*, such as a main loop. It
 /// distributes requests to handlers, and is not itself a handler.
 const DISPATCHER_SHARE: f64 = 0.6;
-/// To test whether call paths grew evenly, they are cut into `PARTS` parts of about equal cost. The parts that grew least may fail the
-/// test, as long as they make up at most the fraction [`STRAGGLERS`].
+/// To test whether call paths grew evenly, they are cut into `PARTS` parts of about equal cost. Nearly all parts must have grown: only the
+/// fraction [`STRAGGLERS`] of them may lag behind.
 const PARTS: f64 = 8.0;
 const STRAGGLERS: f64 = 0.2;
 /// A handler's code counts as changed if new callees have this fraction of its cost.
@@ -117,7 +117,8 @@ impl Handlers {
             }
         }
         kinds.extend(grown.iter().map(|(node, _)| WorkKind::from_paths(vec![call_paths.subtree(*node)])));
-        // More requests produce more garbage, so garbage collection may grow as much as the handlers did.
+        // More requests produce more garbage. So if garbage collection grew no more than one of these handlers, attribute its growth to
+        // traffic too.
         let collector = call_paths.paths_of(LanguageRuntimeActivity::GarbageCollection);
         if outgrow(&collector).is_some_and(|own| grown.iter().any(|(_, growth)| own.rise() <= growth.rise())) {
             kinds.push(WorkKind::from_paths(collector));

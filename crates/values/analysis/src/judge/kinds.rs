@@ -57,7 +57,8 @@ impl RatioScatter {
         if self.freedom > 0.0 && excess > 0.0 { excess / self.leverage * (1.0 + 6.0 / self.freedom) } else { 0.0 }
     }
 
-    /// Whether the ratio varies by more than `bound`, and not by chance.
+    /// Whether the ratio of the two costs varies over time by more than the relative standard deviation `bound`, beyond what sampling noise
+    /// can explain.
     fn exceeds(self, bound: f64) -> bool {
         self.freedom > 0.0
             && self.chi_square > self.freedom + 3.0 * (2.0 * self.freedom).sqrt() + bound * bound * self.leverage
@@ -131,7 +132,8 @@ pub(crate) struct WorkKind {
     pub(crate) follows_all: bool,
     /// Whether the cost of these call paths clearly rose and fell independently of all other code in earlier profiles.
     pub(crate) has_own_traffic: bool,
-    /// Whether the kind was inferred from the shape of the call tree, instead of learnt from the history.
+    /// Whether this kind of request was inferred from the shape of the call tree, instead of learnt from how costs varied in earlier
+    /// profiles.
     pub(crate) is_assumed: bool,
     series: Vec<f64>,
 }

@@ -128,8 +128,9 @@ impl<'a> LeadFinder<'a, '_> {
         let shared =
             |function: &Function| self.sides[1].cost_of_paths(&intersect(&other.function.paths, &function.paths));
         let shared_cost = shared(lead.measured.function).max(shared(lead.source.function));
-        // Nearly all functions call into the runtime, so a small overlap proves nothing. A growth of the runtime explains the growth of an
-        // application function only if the overlap is most of that function's additional cost.
+        // `shared_cost` is the cost of the stacks that contain both `other` and the chosen cause. Normally any overlap explains the growth
+        // of `other`. But nearly all functions call into the runtime. So if the cause is the runtime, the overlap must be most of an
+        // application function's additional cost.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
             return shared_cost > MOST * other.growth.additional_cost();
         }

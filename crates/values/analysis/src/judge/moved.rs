@@ -10,11 +10,12 @@ use super::kinds::WorkKind;
 /// `STANDARD_ERRORS_MIN` standard errors of sampling noise.
 const FACTOR: f64 = 1.25;
 const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// If more than three quarters of the cost of one kind of request has vanished, as after a rename, its traffic cannot be estimated. Its
-/// growth factor is then assumed to be that of the total cost, multiplied by this value.
+/// A fallback for a kind of request whose traffic cannot be estimated, because over three quarters of its cost has vanished, as after a
+/// rename. Its traffic is assumed to have grown by this multiple of the total cost's growth factor. A high value makes it more likely that
+/// new cost counts as moved.
 const UNKNOWN_GROWTH: f64 = 2.5;
-/// A new callee may contain code that was extracted from its caller. Up to this fraction of the caller's self cost is assumed to have moved
-/// in that way, because so small a drop cannot be detected.
+/// When code is extracted into a new function, the caller's self cost falls, but a small drop is lost in the noise. So a new callee's cost
+/// is assumed to have moved out of its caller, up to this fraction of the caller's expected self cost.
 const UNNOTICED: f64 = 0.1;
 
 /// The call paths whose cost clearly fell or rose from the baseline to the candidate. They show whether a function's additional cost has

@@ -40,7 +40,7 @@ pub enum NonRegressionReason {
 }
 
 impl NonRegressionReason {
-    /// Returns the objection as the rest of a sentence that begins with "the growth of the function".
+    /// Returns this reason as the end of a sentence about a function's growth, such as "is within the noise".
     pub fn describe(self) -> &'static str {
         match self {
             Self::TooSmall => "is too small to matter",

@@ -24,8 +24,8 @@ const SHORT_NAMES_MIN: usize = 3;
 pub(crate) struct Replacements {
     /// The subtrees of vanished callees and of the new callees that replace them, as ascending ranges of node numbers.
     pub(crate) paths: Vec<Range<usize>>,
-    /// One entry for each function that calls new functions in the candidate. The first number is the node of its costliest new callee. The
-    /// second is the node of its costliest callee that has vanished, if there is one.
+    /// One entry for each call tree node that calls new functions in the candidate. The first number is the node of its costliest new
+    /// callee. The second is the node of its costliest callee that has vanished, if there is one.
     pub(crate) new: Vec<(usize, Option<usize>)>,
     is_minified: bool,
 }

@@ -42,8 +42,8 @@ impl TestResult {
         [self.difference - reach, self.difference + reach]
     }
 
-    /// Returns the standard error at which this difference would become significant at `level`. A smaller error requires more profiles, so
-    /// the calculation assumes twice the current degrees of freedom.
+    /// Returns how small the standard error would have to be for this difference to be significant at the significance level `level`.
+    /// Getting there requires more profiles, so the calculation assumes twice the current degrees of freedom.
     pub(crate) fn find_deciding_error(&self, level: f64) -> f64 {
         self.difference.abs() / quantile(level, 2.0 * self.freedom)
     }

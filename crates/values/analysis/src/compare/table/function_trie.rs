@@ -35,9 +35,9 @@ impl FunctionTrie {
         replaced: &Replacements,
         wanted: &[bool],
     ) -> Self {
-        // The cost of a renamed or replaced function, including its callees, normally goes to its caller. The exception is a callee that
-        // exists in both the baseline and the candidate: it keeps its cost. Names that a minifier generated do not qualify, because they
-        // change with each build.
+        // A renamed or replaced function cannot be compared between builds, so its cost and that of its callees go to its caller. A callee
+        // whose name occurs in both the baseline and the candidate keeps its cost. Names that a minifier generated are an exception,
+        // because they can mean a different function in each build.
         let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
         let functions = Vec::from_iter(paths.names().map(of_name));
         let mut owners = Vec::with_capacity(places.len());
