@@ -110,12 +110,12 @@ pub struct QueryResultCaveat {
 }
 
 impl QueryResultCaveat {
-    /// Creates a note.
+    /// Creates a caveat from its machine-readable code, `kind`, and its text.
     pub fn new(kind: &str, text: impl Into<String>) -> Self {
         Self { kind: kind.to_owned(), text: text.into() }
     }
 
-    /// Creates the note for profile formats that record caller-callee pairs instead of whole stacks.
+    /// Creates the caveat that the stacks are estimates, because the profiler recorded only caller-callee pairs instead of whole stacks.
     pub fn for_estimated_stacks() -> Self {
         Self::new(
             "estimated_stacks",
@@ -161,7 +161,8 @@ struct Cohort {
     process_ms_by_step: OnceLock<Vec<f64>>,
 }
 
-/// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of the [`Cohort`]s that they belong to.
+/// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of their [`Cohort`]s, the sets of processes
+/// with equal group-by values.
 #[derive(Debug, Default)]
 struct GroupTally {
     /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::processes`.
@@ -226,8 +227,8 @@ impl AggregatedProfileValues {
         for (part, coverage) in pushes_by_profile_type.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
-                // An entry in the list of processes can also be a precomputed sum, either over many similar processes or over an hour. Such
-                // an entry has a label with its weight, which is the factor by which a rate multiplies its values.
+                // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,
+                // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
                 let weights = [PROCESS_POOL_LABEL, label_name::HOURLY_SUM_WEIGHT]
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
@@ -281,8 +282,8 @@ impl AggregatedProfileValues {
         let mut numbers = HashMap::new();
         for (at, process) in self.processes.iter().enumerate() {
             let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
-            // Returns the process's value for one group-by label. Internal labels are missing from `process.labels`, so read them from the
-            // first entry of `process.groups`. Any entry would do, because an internal label has one value per process and profile type.
+            // Returns the process's value for one group-by label. If the label is internal and therefore missing from `process.labels`,
+            // read it from the first entry of `process.groups`. All entries have the same value for an internal label.
             let value = |(position, name): (usize, &String)| {
                 let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
                 (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
@@ -333,8 +334,8 @@ impl AggregatedProfileValues {
         &self.processes
     }
 
-    /// Whether some of the processes are pools. A pool is a precomputed sum over many similar processes, which is treated as one process.
-    /// Only rates can be computed from pools, and an [`EqualWeightProfiles`] cannot select individual processes within a pool.
+    /// Whether the list of processes includes pools. A pool is a precomputed sum over many similar processes, which is listed as
+    /// if it were one process. Pools support rates but not averages, and a query cannot select an individual process within a pool.
     pub fn has_sums_over_multiple_processes(&self) -> bool {
         self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
     }

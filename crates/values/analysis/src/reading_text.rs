@@ -32,9 +32,8 @@ pub fn is_average_of_several_processes(reading: &AggregatedProfileValue) -> bool
     reading.measure == AggregationMethod::Average && reading.processes > ONE_PROCESS_MAX
 }
 
-/// Returns an aggregated value as a whole number in the unit of the profile type, such as bytes or nanoseconds. If `measure` is an average,
-/// as for memory in use, the result is `aggregated_value` rounded. If it is a rate or a sum, the result is `sample_sum`, the sum of the
-/// stored sample values.
+/// Returns the whole number that represents a result in the profile type's own unit, such as bytes or nanoseconds. For an average, such as
+/// memory in use, it is `aggregated_value` rounded. For a rate or a sum, it is `sample_sum`, the sum of the stored sample values.
 pub fn value_in_profile_unit(measure: AggregationMethod, sample_sum: i64, aggregated_value: f64) -> i64 {
     if measure == AggregationMethod::Average { aggregated_value.round() as i64 } else { sample_sum }
 }

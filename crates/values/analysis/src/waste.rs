@@ -132,9 +132,9 @@ struct Node {
     parent: usize,
     name: usize,
     value: f64,
-    /// The function that is held responsible for this node's cost, as its origin and its index in `names`. It is the innermost function on
-    /// the stack that the service's developers wrote. If the stack has none, a library function is used, because the profiled service may
-    /// itself be that library.
+    /// The function that is held responsible for this node's cost. The pair says what kind of code it is, such as a library, and gives its
+    /// index in `names`. It is the innermost function on the stack that the service's developers wrote. If the stack has none, a library
+    /// function is used, because the profiled service may itself be that library.
     owner: Option<(CodeOrigin, usize)>,
 }
 
@@ -180,8 +180,8 @@ impl<'a> Calls<'a> {
         let kinds: Vec<(bool, bool)> = self.names.iter().map(kind).collect();
         let is_skipped: Vec<bool> =
             self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
-        // `callers` has one entry per node, which says which node counts as the caller of that node's children. Normally it is the node
-        // itself. If the node is a constructor that must be skipped, it is the nearest ancestor that is not skipped.
+        // `callers[n]` is the node that counts as the caller of the children of node `n`. Normally that is `n` itself. If `n` is a
+        // constructor that must be skipped, it is the nearest ancestor that is not skipped.
         let mut shares = Shares::default();
         let mut places = vec![NodeState::Outside];
         let mut callers = vec![0];

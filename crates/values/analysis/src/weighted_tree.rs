@@ -15,8 +15,8 @@ const TICKS: f64 = (1_u64 << 46) as f64;
 /// The smallest integer to which a fractional weight may be scaled. Rounding then changes the weight by at most 0.05 %, which does not
 /// affect the displayed digits.
 const WHOLE_WEIGHT_MIN: f64 = 1000.0;
-/// Profile weights are fractional, but are stored as integers so that sums are exact. All weights of a tree are multiplied by one factor,
-/// which turns the first added weight into this integer.
+/// The integer that represents the first weight added to a tree. Later weights are scaled in proportion: half that weight becomes half this
+/// integer. Weights are converted to integers so that their sums are exact.
 const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 
 /// A call tree with two numbers per stack. One is the plain sum of its stored values. The other is its weighted value, which is its

@@ -124,8 +124,8 @@ fn decode_form(
 
 /// Finds the profile in a form that does not follow the SDKs' conventions. `None` unless exactly one part could be the profile.
 fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
-    // Almost any text is valid in the format `lines` (one stack per line). So in a form part with an unknown name, accept text only if it
-    // is detected as some other format.
+    // In a form part with an unknown name, accept text only if it is detected as a format other than `lines`. Almost any text is valid as
+    // `lines` (one stack per line), so that match does not show that the part is a profile.
     let is_stacks = |text: &[u8]| {
         !is_text(text) || ProfileFileFormat::detect(text).is_ok_and(|format| format != ProfileFileFormat::Lines)
     };

@@ -122,8 +122,8 @@ impl IngestQueryParams {
         stated.map_or_else(|| text_type::SuffixProfileType::split_suffix(&self.app.app).0, String::as_str)
     }
 
-    /// Whether the profile comes from an agent rather than from a manual upload. By default, no extra frames are added to the stacks of
-    /// agents, because existing dashboards depend on those stacks.
+    /// Whether the profile comes from an agent rather than from a manual upload. By default, the stacks of agents get no extra frames, such
+    /// as the allocated class in JFR, because existing dashboards depend on those stacks.
     pub(crate) fn is_from_agent(&self) -> bool {
         !["", "unknown", "flamelake-push"].contains(&self.spy.as_str())
     }
@@ -182,8 +182,8 @@ impl IngestQueryParams {
         PushSeries { labels, profiles: vec![UnvalidatedProfile { content, id: String::new() }] }
     }
 
-    /// Like [`series`](Self::series), for decoded tables. If the client sets `service_name`, the
-    /// application name is kept in the label `app_name`.
+    /// Builds a series with one profile from its decoded `tables` of stacks and samples, and labels it as [`series`](Self::series) does. If
+    /// the client sets `service_name`, the application name is kept in the label `app_name`.
     pub(crate) fn series_from_tables(
         &self,
         app: &str,

@@ -28,8 +28,9 @@ const EDGE_PART: f64 = 0.98;
 /// A process with only one profile may still be running, because its next profile may not have arrived yet. That is assumed only if the
 /// profiled time is at most this many push intervals long. Otherwise, the profile counts as a one-off upload.
 const SINGLE_INTERVALS_MAX: i64 = 3;
-/// The probability below which a gap between pushes is no longer explained by a sampling rule, which drops profiles at random. After such
-/// an unlikely gap, the process counts as stopped. A gap that is followed by more pushes must be twice as long to count as a pause.
+/// The threshold that tells a stopped process from one whose profiles a sampling rule dropped at random. The process counts as stopped if
+/// random drops would cause so long a gap with less than this probability. If the process pushes again later, the gap must be twice that
+/// long to count as a pause.
 const SILENCE_CHANCE: f64 = 0.005;
 /// The push interval of most agents. It is assumed for a process whose profiles have no duration and are thinned out by a sampling rule.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;
@@ -92,7 +93,7 @@ impl ConsecutivePushes {
 }
 
 /// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. Each [`ConsecutivePushesSummary`]
-/// describes one *batch* of pushes. The second field is set if a sampling rule drops some of its profiles.
+/// describes one *batch* of pushes. The second field is set if a sampling rule drops some of the process's profiles.
 struct Rhythm<'a>(&'a [ConsecutivePushesSummary], Option<Sampled>);
 
 /// Estimated gaps between the stored pushes of a process, when a sampling rule drops some of its profiles at random. One gap then does not
@@ -114,7 +115,8 @@ impl Sampled {
         // its profiles would underestimate the gap.
         let seen_ms = (last.last_ms - first.first_ms) as f64 / (pushes - 1.0).max(1.0);
         let mean_ms = (if own_ms > 0.0 { own_ms } else { USUAL_INTERVAL_MS } / kept_share).max(seen_ms);
-        // Compute how many profiles in a row the sampling rule drops with a probability of only `SILENCE_CHANCE`.
+        // Compute the longest plausible sequence of dropped profiles, which has the probability `SILENCE_CHANCE`. For example, if the
+        // sampling rule keeps half of the profiles, it is about 8 profiles long.
         let intervals = (SILENCE_CHANCE.ln() / (1.0 - kept_share).ln()).max(1.0);
         let [mean_ms, silence_ms] = [mean_ms, mean_ms * kept_share * intervals].map(|ms| (ms as i64).min(HOLD_MAX_MS));
         Some(Self { mean_ms, silence_ms })
@@ -229,7 +231,8 @@ pub(super) fn hold_summaries(
     summaries.iter().enumerate().map(period).collect()
 }
 
-/// Like [`hold_summaries`], for a pool: a precomputed sum over many similar processes. All its profiles have the given `weight`.
+/// Computes how much time the pushes of a pool represent, as [`hold_summaries`] does for one process. A pool is a precomputed sum over many
+/// similar processes. All its profiles have the given `weight`.
 pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ConsecutivePushes> {
     let mut periods: Vec<ConsecutivePushes> = Vec::with_capacity(summaries.len());
     for (at, &ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in
@@ -267,8 +270,8 @@ pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> 
     periods
 }
 
-/// Like [`hold_summaries`], for profiles that were added up per hour. Such a sum already records the time that it represents. Its total
-/// duration shows how many processes ran in that time.
+/// Computes how much time each hourly sum of profiles represents, as [`hold_summaries`] does for ordinary pushes. Such a sum already
+/// records that time. The total duration of its profiles shows how many processes ran in that time.
 pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ConsecutivePushes> {
     let period = |&ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
@@ -300,9 +303,11 @@ pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -
 pub(super) fn extend_to_edges(periods: &mut [&mut ConsecutivePushes], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
     let span_of = |period: &ConsecutivePushes| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
-    // For each span, find when its last profile ended, but no later than the end of the queried range. Use that time to decide which
-    // processes still ran. The end of the span is unsuitable, because it can be much later: a 10 s profile may represent a whole minute.
-    // All other processes would then seem to have stopped early.
+    // For each span of profiled time, find when its last profile ended, but no later than the end of the queried range. That moment decides
+    // which processes were still running at the end.
+    //
+    // The span's own end can be much later, because a 10 s profile may represent a whole minute. Compared with that end, the other
+    // processes would seem to have stopped early.
     let mut measured_ends = vec![i64::MIN; spans.len()];
     for period in periods.iter().filter(|period| period.represented_duration_ms() > 0) {
         let end_ms = &mut measured_ends[span_of(period)];

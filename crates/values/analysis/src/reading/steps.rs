@@ -34,8 +34,8 @@ impl TimeSteps {
         self.step_ms
     }
 
-    /// Returns the length of the intervals in which a query summarises the pushes of a process, in milliseconds. Each time step of the
-    /// chart consists of a whole number of these intervals.
+    /// Returns the time resolution at which a query records when each process pushed, in milliseconds. The pushes within one interval of
+    /// this length are summarised together. Each time step of the chart consists of a whole number of these intervals.
     ///
     /// The length is close to the step length that would be chosen automatically for the range. The total over the range therefore does not
     /// depend on the step length that a client requests.

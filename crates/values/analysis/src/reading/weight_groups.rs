@@ -100,9 +100,9 @@ impl AggregatedProfileValues {
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance =
             if is_few && !self.has_sums_over_multiple_processes() { FINE_TOLERANCE } else { RATE_TOLERANCE };
-        // In a large service, some process has always just started, and its first few pushes have an unusual weight. Each distinct weight
-        // needs a separate query. So when precomputed sums over many processes are read, add such pushes to a group with another weight,
-        // provided that they contribute very little.
+        // Avoid extra queries for very short sequences of pushes. In a large service, some process has always just started, and its first
+        // few pushes have an unusual weight. Each distinct weight needs its own query. So give such pushes the weight of another group, if
+        // they contribute very little and the query reads precomputed sums over many processes.
         let all = || members.iter().map(|(_, _, run)| run);
         let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
@@ -169,7 +169,8 @@ pub(super) fn weigh_snapshots(processes: &mut [ProcessPushHistory]) {
     }
 }
 
-/// Groups values that differ by little, and returns the smallest of each group, ascending.
+/// Sorts the values into clusters of nearly equal values, and returns the smallest value of each cluster, in ascending order. `tolerance`
+/// is the relative difference allowed within a cluster. It is raised until there are at most `WEIGHT_GROUPS_MAX` clusters.
 fn cluster(mut values: Vec<f64>, mut tolerance: f64) -> Vec<f64> {
     values.sort_by(f64::total_cmp);
     loop {

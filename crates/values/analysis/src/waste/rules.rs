@@ -8,8 +8,8 @@ use crate::function_name::ends_with_name_segment;
 pub(super) enum Blame {
     /// The callers of the matched functions are the cause.
     Callers,
-    /// The callers of the matched functions are the cause. However, matched functions that run on their own thread have no caller. In that
-    /// case, the callers of the functions in this list are the cause.
+    /// Blames the callers of the functions that the rule matched. If those run on their own thread and so have no caller, it blames the
+    /// callers of the functions in this list instead. For example, Go's TLS handshakes are blamed on the callers of `getConn`.
     CallersOr(&'static [&'static str]),
     /// The matched functions run inside an object's constructors. The cause is the code that creates the object, so the constructors are
     /// skipped.
@@ -115,8 +115,8 @@ pub(super) const RULES: [Rule; 6] = [
     },
 ];
 
-/// Functions that parse numbers from text. Java's `valueOf` both boxes numbers and parses text, and the time in these functions must not be
-/// reported as boxing.
+/// Functions that parse numbers from text. Their time is not reported as waste. Java's `valueOf` both boxes numbers and parses text, so the
+/// parsing would otherwise be reported as boxing.
 pub(super) const PARSERS: &[&str] =
     &["java/lang/Integer.parseInt", "java/lang/Long.parseLong", "java/lang/Double.parseDouble"];
 

@@ -334,7 +334,7 @@ impl ServiceProcesses {
         self.narrow(process, &Vec::from_iter(version.into_iter().chain(labels).map(String::as_str)))
     }
 
-    /// Selects the processes that agree with `process` in the labels with these names.
+    /// Returns a selector for the processes that have the same values as `process` for all labels in `names`.
     fn narrow(&self, process: &ProcessUsageHistory, names: &[&str]) -> Selector {
         names.iter().fold(self.selector.clone(), |all, name| all.with_equal(name, process.labels.value_or_empty(name)))
     }

@@ -28,8 +28,9 @@ use crate::judge::subject::MeasuredResource;
 /// The length of the window in which leaks are searched for. Memory that only follows the load falls again within a
 /// day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
-/// A leak is *steep* if the function's memory grows by this many times the memory of the rest of its process. A steep leak is reported
-/// after [`STEEP_MIN_MS`]. It does not need 14 hours of profiles, or evidence from other processes.
+/// A leak is *steep* if, between two restarts, the function's memory grows by this multiple of all other memory in its process. For
+/// example, that is 200 MiB if the rest of the process uses 100 MiB. A steep leak is reported after [`STEEP_MIN_MS`]. Unlike a slower leak,
+/// it does not need 14 hours of profiles, or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
 /// The thresholds for reporting a leak that grows at a moderate speed. They apply to the periods between restarts in which the function's
@@ -105,8 +106,8 @@ pub struct MemoryOrGoroutineLeak {
     pub per_hour: f64,
     /// The estimated bytes or goroutines that all leaking processes together gain between two restarts.
     pub held: f64,
-    /// How many of the examined processes show the leak, followed by how many were examined. Only processes that were running near the end
-    /// of the leak's latest occurrence are counted.
+    /// The number of processes that show the leak, and the number of processes that were examined: `[3, 4]` means 3 out of 4. Both count
+    /// only the processes that were running near the end of the leak's latest occurrence.
     pub processes: [usize; 2],
     /// When the leak was first seen: the start of the first uptime that shows it, in Unix milliseconds.
     pub since_ms: i64,
@@ -268,8 +269,8 @@ impl LeakCheckPlan {
                 let [first, second] =
                     [&early, &middle].map(|sites| sites.get(&*site.function).copied().unwrap_or_default());
                 let growth = site.own - first[0];
-                // The later leak test measures the function including its callees, so it could blame the function for a callee's leak. To
-                // prevent that, require that the function itself causes at least half of the growth that includes its callees.
+                // Require that at least half of the growth is in the function itself, and not in its callees. The later leak test measures
+                // the function including its callees, so it could otherwise blame the function for a callee's leak.
                 let is_own = growth * 2.0 >= site.total - first[1];
                 if growth >= least && is_own && (second[0] - first[0]).min(site.own - second[0]) >= growth / 20.0 {
                     *growths.entry(&site.function).or_default() += growth;
@@ -301,9 +302,8 @@ impl LeakCheckPlan {
         let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
         let restarts =
             restarts.map(|uptime| ProcessRestart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
-        // Discard periods between restarts that are too short to examine, if they are only cut off by the start or end of the profiles.
-        // Keep a short period that lies between two drops in usage, which count as restarts. Usage that drops twice in a short time is
-        // evidence against a leak.
+        // Discard the uptimes (periods between restarts) that are too short to examine, unless they both begin and end with a restart.
+        // Restarts are inferred from drops in usage, and two drops within a short time are evidence against a leak.
         uptimes.retain(|uptime| uptime.is_long() || uptime.restarts == [true, true]);
         uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);

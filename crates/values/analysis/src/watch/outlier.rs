@@ -19,9 +19,9 @@ use crate::judge::kinds::CostHistory;
 use crate::judge::subject::MeasuredResource;
 
 const PEERS_MIN: usize = 2;
-/// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. That whole
-/// period is then reported as the episode. For any other process, the episode is its last hour. The test always covers the last hour of the
-/// episode.
+/// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. If the test of
+/// its stacks confirms that, the whole period is reported. The test itself covers only the last hour of the period. Processes below this
+/// threshold can be tested too, in a second pass.
 const OVER_MEDIAN: f64 = 1.5;
 /// The minimum additional CPU use of an outlier, in nanoseconds per second.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
@@ -146,8 +146,9 @@ fn try_process(
     let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
     let judge = |periods: &[&CostColumn]| {
-        // The test normally needs earlier profiles, to tell a change in the mix of requests from slower code. Here, the other processes
-        // receive the same mix of requests at the same time. So their costs are the only entry in the history.
+        // To tell slower code from a change in the mix of requests, the statistical test normally learns from a history of earlier
+        // profiles. No earlier profiles are needed here, because the other processes receive the same mix of requests at the same time. So
+        // their costs serve as the whole history.
         let history = CostHistory::from_runs([vec![(&columns[0], 0)]]);
         let to_side = |side: usize| {
             let part = &sides[side];

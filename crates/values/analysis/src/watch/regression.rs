@@ -55,8 +55,8 @@ pub struct RegressionOnset {
     /// The cost per request before the regression, keyed by environment name, in the unit of the profile type. It has only the environments
     /// in which the regression was detected from request counts.
     pub per_request: BTreeMap<String, f64>,
-    /// The function whose growth in cost is measured, if that is not the function reported as the cause. It is then a library function, or
-    /// a caller of the reported function. Empty if the reported function itself is measured.
+    /// The function in which the growth in cost was measured, if it differs from the function that is reported as the cause. It can be a
+    /// library function, or a caller of the reported function. Empty if the two are the same.
     pub measured_function: String,
     /// The likely cause of the growth.
     pub explanation: CostGrowthExplanation,

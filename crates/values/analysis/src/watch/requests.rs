@@ -34,8 +34,8 @@ pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 impl Requests {
     /// Pairs the resource use of one environment, such as a namespace, with its request rates.
     ///
-    /// A series of request rates may count the requests of several environments. It is used only if this environment has more than 90 % of
-    /// the resource use of the processes that serve those requests. The result is empty if no series qualifies.
+    /// A series of request rates may count the requests of several environments together. It is used only if this environment accounts for
+    /// more than 90 % of what those environments use. The result is empty if no series qualifies.
     pub(super) fn new(all: &[RequestRateSeries], environment: &ServiceProcesses, service: &ServiceProcesses) -> Self {
         let cost = |fleet: &ServiceProcesses, series: &RequestRateSeries| -> f64 {
             // Compare labels by meaning, because Prometheus uses `namespace` where OpenTelemetry uses
@@ -96,9 +96,9 @@ impl Requests {
         // reported growth must clearly exceed that variation.
         let moves = history.windows(3).map(|means| (means[2].0 / means[2].1 / means[0].0 * means[0].1).ln().abs());
         let least = (STANDARD_ERRORS_MIN * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
-        // A drop in requests raises the cost per request without any regression: counts may be missing, or fixed costs are spread over
-        // fewer requests. So the expected cost assumes at least the baseline's request rate. After a clear drop in requests, nothing is
-        // reported.
+        // Fewer requests raise the cost per request without any regression, because fixed costs are spread over fewer requests, or because
+        // counts are missing. So compute the expected cost from the baseline's request rate if that is higher than the current rate. After
+        // a clear drop in requests, report nothing.
         let usual = before.0 / before.1;
         let exceeds = |slice: &&Slice| {
             self.mean_in(slice.span).is_some_and(|mean| mean.0 >= (1.0 + least) * usual * mean.1.max(before.1))

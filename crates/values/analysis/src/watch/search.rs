@@ -327,9 +327,9 @@ impl<'a> Scan<'a> {
                 }
                 continue;
             };
-            // Check that slower code caused the growth, and not a change in traffic. To do so, repeat the test, and let it also learn from
-            // the profiles after the change. If the code became slower, the function's cost still rises and falls with other code that
-            // serves the same requests. If the traffic changed, it does not.
+            // Check that slower code caused the growth, and not a change in traffic. The test learns from its history which functions rise
+            // and fall together, because they serve the same requests. So repeat the test with a history that includes the profiles after
+            // the change. Slower code is then still reported, but a change in traffic is not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms =
                 (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + REGRESSION_HISTORY_MS / 2);

@@ -23,8 +23,8 @@ const SLICES: usize = 48;
 const STAGES_MAX: usize = 200;
 /// Maximum number of processes whose stacks are read individually, for each of the two periods that are compared.
 const PROCESSES_MAX: usize = 4;
-/// A newly started process behaves differently while it warms up, which distorts the costs of its functions. Each start is assumed to
-/// distort as many samples as one process produces in this time.
+/// Estimates the noise that one process start adds to a comparison. A process behaves differently while it warms up, which distorts the
+/// costs of its functions. Each start is assumed to distort as many samples as one process produces in this many milliseconds.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
 /// A period in which one version of a service ran, until another version started. If the version is deployed again later, that is a new
@@ -39,7 +39,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// Divides the time of these processes into stages, oldest first.
+    /// Divides the time in which the processes of `fleet` ran into stages, oldest first. A stage is a period in which one version ran.
     fn list(fleet: &ServiceProcesses) -> Vec<Self> {
         let versions = fleet.versions();
         let mut runs: Vec<(TimeSpan, &str)> =
@@ -203,9 +203,10 @@ impl<'a> Timeline<'a> {
         }))
     }
 
-    /// Collects the first day's time slices, from which the test for slow growth learns how much costs normally vary. Slices are compared
-    /// only within blocks of six hours. Otherwise, a slowly growing function would look like a separate kind of request whose traffic is
-    /// rising.
+    /// Collects the first day's time slices, from which the test for slow growth learns how much costs normally vary.
+    ///
+    /// Slices are compared only within blocks of six hours. Over a longer time, the test would attribute a function's slow growth to rising
+    /// traffic for one kind of request, and would miss it.
     pub(super) fn history_for_drift(&self) -> CostHistory<'_> {
         let from_ms = self.slices.first().map_or(0, |slice| slice.span.from_ms);
         self.history(from_ms + 24 * HOUR_MS, &[6, 12, 18].map(|hours| from_ms + hours * HOUR_MS))

@@ -21,8 +21,8 @@ const PARTS: usize = 6;
 const LOST_OF_GAIN: f64 = 0.6;
 const LOST_OF_LEVEL: f64 = 0.1;
 const LOST_OF_JITTER: f64 = 6.0;
-/// Distinguishes a filling cache from a leak. Growth is attributed to a cache if its rate falls faster than an exponential decay with this
-/// time constant.
+/// The time constant that distinguishes a filling cache from a leak. A cache grows more and more slowly, while a leak keeps its pace.
+/// Growth is attributed to a cache if its rate falls faster than an exponential decay with this time constant.
 const LEVELLING_MS: f64 = 7.0 * HOUR_MS as f64;
 
 /// The time span of one ten-minute interval, and the memory or goroutine usage of a process within it.
@@ -39,8 +39,9 @@ pub(super) struct Uptime {
     pub(super) restarts: [bool; 2],
     /// The lower quartile of the usage in each of the [`PARTS`] equal parts of the uptime. Empty if the uptime is too short.
     floors: Vec<f64>,
-    /// The factor that extrapolates the measured rise in usage to the whole time between two restarts. It is above 1, because `floors`
-    /// measures only from the middle of the first part of that time to the middle of the last.
+    /// The factor that extrapolates the measured rise in usage to the whole time between two restarts. It is above 1, because the rise is
+    /// measured between the first and last entries of `floors`. Each entry represents the middle of its part of that time, so half a part
+    /// is missing at each end.
     stretch: f64,
     /// The median absolute change in usage between consecutive ten-minute intervals.
     jitter: f64,

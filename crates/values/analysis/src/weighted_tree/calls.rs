@@ -126,8 +126,8 @@ struct Frames<'a> {
     tree: &'a WeightedTree,
     names: Vec<&'a str>,
     parents: Vec<u32>,
-    /// The self cost and total cost of each node. A stack that calls the requested function several times counts only for its innermost
-    /// call. So a node's total leaves out the stacks that call that function again further down.
+    /// The self cost and total cost of each node. A node's total leaves out the stacks that call the requested function again below that
+    /// node. A stack that calls the function several times then counts only once, for its innermost call.
     costs: Vec<ExactCosts>,
 }
 

@@ -35,8 +35,9 @@ impl CallGraph {
         closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         closing.truncate(CIRCLES_MAX);
         let ranks = self.rank(&order, &closing, &incoming);
-        // Process the cycles whose closing call is deepest in the graph first. A copied function can take over only calls to functions that
-        // come after the closing call's caller in `ranks`. The deepest cycle has the fewest such calls, so it chooses first.
+        // Unroll the deepest cycles first. To unroll a cycle, its functions are copied, and the copies take over some calls of the
+        // originals. They may take only calls to functions that come later in `ranks` than the function that closes the cycle. The deepest
+        // cycle has the fewest such calls, so it chooses first.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
         let mut originals = Vec::from_iter(0..order.len());
         let mut added = Vec::new();

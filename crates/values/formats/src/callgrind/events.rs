@@ -13,7 +13,8 @@ pub(super) struct Event {
     pub(super) description: String,
 }
 
-/// The type of an event's profile, and the factor that converts a cost to the unit of that type.
+/// How one callgrind event (a measured quantity) is stored: its profile type, and the factor that converts its costs to the unit of that
+/// type.
 #[derive(Debug)]
 pub(super) struct Measure {
     pub(super) name: &'static str,
@@ -79,8 +80,8 @@ pub(super) fn measures(
                 .1
                 .filter(|stated| stated.scaled.is_some() && !names_clock)
                 .unwrap_or(kind);
-            // Give this event its own profile type if an earlier one already has the standard type, so that the two are not added up. Do
-            // the same for the time in system calls, because it is only a part of the total time.
+            // Use a separate profile type if an earlier event of the file already uses this one, so that the two are not added up. Do the
+            // same for the time in system calls, because it is only a part of the total time.
             if stem.starts_with("sys") || measures.iter().any(|earlier| earlier.name == kind.name) {
                 other("callgrind", readable, "nanoseconds", factor)
             } else {

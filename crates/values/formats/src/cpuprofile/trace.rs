@@ -124,8 +124,10 @@ pub(crate) fn series(
     Ok(DecodedRequestBody { skipped, ..series.into() })
 }
 
-/// Whether most of the profile at index `own` overlaps a longer profile of the same thread. Keeping both would count that time twice. Such
-/// duplicates are normally recognised by the component that started the profiler, but older versions of V8 do not record it.
+/// Whether most of the profile at index `own` overlaps a longer profile of the same thread. Keeping both would count that time twice.
+///
+/// This check is needed for older versions of V8. Newer ones record which component started each profiler, and duplicates are then found
+/// from that field.
 fn is_repeated(files: &[(Key<'_>, File<'_>)], own: usize) -> bool {
     let span = |at: usize| [files[at].1.start_time, files[at].1.end_time].map(|time| time.unwrap_or_default().0);
     (0..files.len()).filter(|other| files[*other].0 == files[own].0).any(|other| {

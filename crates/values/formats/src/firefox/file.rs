@@ -189,9 +189,9 @@ impl Samples<'_> {
         let times = Vec::from_iter(self.times());
         let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
-        // A sample's weight is the number of sampling intervals that it represents. Depending on the profiler, they lie before or after its
-        // timestamp. So either the first or the last sample's intervals fall outside the measured time. Count only the smaller of these two
-        // weights.
+        // Divide the time from the first to the last sample by the number of sampling intervals in it. Each sample's weight is its number
+        // of intervals. Depending on the profiler, they lie before or after the sample's timestamp, so those of either the first or the
+        // last sample fall outside. Of these two weights, count only the smaller.
         let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
         let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
         // The mean gap is too long if the profiler omitted idle time, so use the median in that

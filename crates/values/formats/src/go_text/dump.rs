@@ -40,8 +40,8 @@ impl<'a> Header<'a> {
     }
 }
 
-/// Returns how many words of log prefix, such as a timestamp, come before the function name in a frame line. The prefix cannot be measured
-/// on the goroutine's header line. If the whole dump was logged as one message, that line has a different prefix.
+/// Returns how many words of log prefix, such as a timestamp, come before the function name in a line with a stack frame. The goroutine's
+/// header line is not used for this, because its prefix differs if the whole dump was logged as one message.
 fn measure_prefix(line: &str) -> usize {
     function(line.trim_end()).map_or(0, |start| start.split_whitespace().count().saturating_sub(1))
 }

@@ -17,8 +17,8 @@ pub(crate) struct ReadPlan<'a> {
     /// All fields of the class in order. Wanted fields have a slot, which is their index in the
     /// result.
     steps: Vec<(&'a Field, Option<usize>)>,
-    /// The fields for a faster way of reading, which is possible if every field of the class is a single integer. That is true of stack
-    /// frames, which make up most of a recording.
+    /// The fields of the class, prepared for the fast path that reads only integers. It is `None` unless every field is a single integer.
+    /// That is true of stack frames, which make up most of a recording.
     numbers: Option<Vec<Number>>,
 }
 

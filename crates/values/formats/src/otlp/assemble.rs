@@ -5,7 +5,8 @@ use bytes::Bytes;
 
 use super::wire::{Dictionary, Export, Profile, ResourceProfiles, ScopeProfiles, UndecodedExportRequest};
 
-/// Builds the request, decoding each profile with `read`, which may add entries to the dictionary.
+/// Converts `raw` to a request in the newest OTLP schema. `read` decodes the bytes of each profile, and may add entries to `dictionary`,
+/// the request's shared tables of strings and stacks.
 pub(super) fn assemble(
     raw: &UndecodedExportRequest,
     mut dictionary: Dictionary,
