@@ -14,7 +14,8 @@ use crate::DebugInfoUploads;
 
 /// How much of a rejected body is read and discarded, so that the client can receive the error.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
-/// The header has the same name as in the IETF draft on resumable uploads.
+/// The HTTP header that holds a byte offset in the uploaded file, for resuming an upload. It has the same name as in the IETF draft on
+/// resumable uploads.
 const OFFSET: &str = "upload-offset";
 
 impl DebugInfoUploads {

@@ -1,5 +1,5 @@
-//! Adds function names for native addresses to the stored symbols of one service (a partition). Locations get lines, and the function tree
-//! is rebuilt with them.
+//! Adds function names for native addresses to the stored symbols of one service (a partition). Each resolved address gets its functions
+//! and source lines, and the call tree is rebuilt with these function names.
 //!
 //! The added names form a *layer*, which is cached separately from the stored symbols, the *base*. The symbols in an ingester's memory only
 //! grow, so their layer is extended with the new stacks instead of being rebuilt.

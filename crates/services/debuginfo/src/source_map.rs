@@ -34,7 +34,8 @@ const MEMORY_PER_BYTE: usize = 4;
 const TEXT_BYTES_MAX: usize = 512;
 /// How long a push waits for its source maps to load.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// The name that is stored for a JavaScript token if the source map gives no original name for it.
+/// The placeholder that the symbol table stores for a JavaScript token if the source map gives no original name for it. It is never shown
+/// as a function name.
 const SAME_NAME: &str = ".";
 /// Maximum length of a minified name. Three characters are enough for 200,000 variables in one scope.
 const MINIFIED_LENGTH_MAX: usize = 3;

@@ -40,7 +40,8 @@ pub(crate) struct FindingsDocument {
     pub(crate) leak_coverage: BTreeMap<String, DetectableLeaks>,
     pub(crate) findings: Vec<StoredFinding>,
     pub(crate) releases: Vec<StoredRelease>,
-    /// The ids of the newest delete requests whose findings and releases have been removed from this document.
+    /// The ids of the most recent requests to delete profiles that have been applied to this document. Applying a request drops the
+    /// findings and releases that may be derived from its profiles.
     pub(crate) erased: Vec<String>,
 }
 

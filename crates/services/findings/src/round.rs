@@ -17,8 +17,8 @@ use crate::service::FindingsService;
 
 /// The periodic checks stay this far behind the current time, because the newest profiles have not arrived yet.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
-/// How far before the previous periodic check each check looks for newly arrived profiles. A profile can arrive long after its timestamp,
-/// which is the time at which it began. It may cover a long time, or wait in an agent or a collector. The value equals the default of
+/// How much each periodic check overlaps the time range of the previous one, so that it also finds profiles that arrived late. A profile's
+/// timestamp is its start, and the profile may cover a long time or wait in an agent or a collector. The value equals the default of
 /// `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;

@@ -78,7 +78,8 @@ impl FindingsService {
     pub(crate) async fn visit_owned_tenants(&self, agenda: &mut WatchState) -> Result<(), StatusError> {
         let limits = &self.deps.limits;
         let now_ms = self.now_ms();
-        // The absolute difference also triggers a new listing if the clock has jumped back.
+        // List the tenants that have findings again after an hour. Use the absolute difference, so that a clock that has jumped back also
+        // triggers a new listing.
         if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
             agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);

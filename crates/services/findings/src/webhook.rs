@@ -140,7 +140,7 @@ impl Webhook {
                 }
                 Err(error) => (DeliveryFailure::Unknown, format_error_chain(&error.without_url())),
             };
-            warn!(%tenant, host = url.host_str(), why, "cannot deliver findings: the webhook did not accept findings or did not respond");
+            warn!(%tenant, host = url.host_str(), why, "cannot deliver findings: the webhook rejected the request or did not respond");
             best = best.min(Err(failure));
         }
         best

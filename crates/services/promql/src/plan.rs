@@ -25,11 +25,11 @@ pub const DEFAULT_LOOKBACK_MS: i64 = 300_000;
 const SUBQUERY_STEP_MS: i64 = 60_000;
 /// Maximum number of steps in a subquery.
 const SUBQUERY_STEPS_MAX: i64 = 110_000;
-/// The minimum number of time buckets into which a selector's samples should be summed. The storage reads one extra bucket at the start,
-/// and discards it. If the query had only one bucket, half of the read would be wasted.
+/// The minimum number of time buckets that a selector should read when the storage sums its samples per bucket. The storage always reads
+/// and discards one extra bucket at the start. That wastes half of the read with 1 bucket, but only a ninth with 8.
 const BUCKETS_MIN: i64 = 8;
-/// The maximum factor by which the time buckets for summing samples are made narrower, so that a query has at least [`BUCKETS_MIN`] of
-/// them.
+/// The maximum number of parts into which a time bucket of summed samples is divided, so that a selector reads at least [`BUCKETS_MIN`]
+/// buckets.
 const BUCKET_PARTS_MAX: i64 = 16;
 
 /// The read plan of a query: the times, windows and labels that each selector and subquery needs.

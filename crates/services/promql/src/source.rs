@@ -21,7 +21,8 @@ pub struct SampleLoadRequest {
     pub until: i64,
     /// Width in milliseconds of the time buckets in which samples are added up. The last bucket ends at `until`. 1 = single samples.
     pub bucket_ms: i64,
-    /// The ends of the time windows that the query evaluates, such as the 5 minutes of `x[5m]`. The first window starts at `after`.
+    /// The end time of each window that the query evaluates. For example, `x[5m]` has one window of 5 minutes per evaluation time. The
+    /// first window starts at `after`.
     pub ends: EvaluationTimes,
     /// What the query does with the samples.
     pub usage: SelectorSampleUsage,

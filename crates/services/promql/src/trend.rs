@@ -53,7 +53,8 @@ fn seconds(ms: i64) -> f64 {
     ms as f64 / 1000.0
 }
 
-/// Computes `delta` for one window. If the series begins or ends far inside the window, it is extrapolated by only half a sample interval.
+/// Computes `delta` for one window. The change between the first and last sample is extrapolated to both edges of the window. If an edge is
+/// far from the nearest sample, the extrapolation on that side covers only half of the average interval between samples.
 fn delta(points: &[TimedValue], end: i64, range_ms: i64) -> f64 {
     let first = points[0];
     let last = points[points.len() - 1];

@@ -120,8 +120,8 @@ pub struct SeriesExistenceTimes {
     /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
     /// of these times.
     pub observed: Arc<[i64]>,
-    /// Sorted timestamps for a second rule: if set, the series also exists in every time window that contains none of them. This lets a
-    /// series of zeros appear only while its process has no other samples.
+    /// If set, the series also exists in every time window that contains none of these sorted timestamps. This lets a series of zeros
+    /// appear only while its process has no other samples.
     pub unless: Option<Arc<[i64]>>,
 }
 

@@ -88,8 +88,8 @@ impl DeliveredWindow {
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
     }
 
-    /// Whether the rules from the configuration among `ids` are exactly those that the newest stored results list. Rules that were created
-    /// through the API are ignored.
+    /// Whether `ids` has the same rules from the configuration as the newest stored time window. Rules that were created through the API
+    /// are ignored on both sides.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
         let stored = self.rules.iter().map(String::as_str).filter(|id| is_configured_rule_id(id));
         ids.filter(|id| is_configured_rule_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
@@ -262,8 +262,8 @@ impl Ruler {
                 .await?
                 .end_missing_series(&delivered.open_series)
         };
-        // A time window without results is normally not stored. Store it anyway if the rules from the configuration have changed. After a
-        // restart, missed windows are evaluated for such a rule only if the newest stored window lists the rule.
+        // A time window without results is normally not stored. Store it anyway if the configuration has gained or lost a recording rule.
+        // After a restart, a rule from the configuration catches up on missed windows only if the newest stored window lists it.
         let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
         if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
             self.count(&window);
@@ -296,8 +296,8 @@ impl Ruler {
 
     /// Loads the stored recording rules, and adds the rules from the configuration.
     ///
-    /// A rule from the configuration has no creation time, so this function chooses one. If the newest stored results list the rule, it is
-    /// the start of their time window. Otherwise it is the time at which this process first saw the rule.
+    /// A rule from the configuration has no creation time, so this function chooses one. If the newest stored time window lists the rule,
+    /// the start of that window is used. Otherwise the rule counts as created when this process first saw it.
     async fn rules(
         &self,
         tenant: &TenantId,

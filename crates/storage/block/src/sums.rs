@@ -14,16 +14,17 @@ use crate::meta::PartitionMeta;
 /// Minimum number of profiles for which a partition gets precomputed sums. A smaller partition is read just as quickly
 /// without them.
 pub const PROFILES_MIN_FOR_PRECOMPUTED_SUMS: u64 = 1000;
-/// The minimum length of a query's time range for reading totals that were added up over many processes. A rate from such totals can be off
-/// by the time between two pushes. That error would matter in a shorter range.
+/// The shortest query range for which profile totals that were added up over many processes may be used. A rate from such totals can
+/// misjudge the elapsed time by one push interval. That error would matter in a shorter range.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 
 /// The kind of rows in one section of the table `pushes`, which holds precomputed totals of profiles. A *pool* is a group of continuously
 /// profiled processes whose totals were added up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProfileTotalsSectionKind {
-    /// Each row assigns a series to a pool. These rows reuse two fields. `total` holds the index of the pool's first series. `duration_ns`
-    /// holds the pool's ratio of elapsed time to profiled time, as a scaled integer.
+    /// Each row assigns a series to a pool, a group of processes whose profile totals are added up. These rows reuse two fields. `total`
+    /// holds the index of the pool's first series. `duration_ns` holds the pool's ratio of elapsed time to profiled time, as a scaled
+    /// integer.
     Members,
     /// Each row has the profile totals of a whole pool, added up. A pool is identified by its first series.
     Pools,
@@ -54,8 +55,8 @@ pub(crate) const SECTIONS: [ProfileTotalsSectionId; 8] = [
 pub struct ProfileTotalsRow {
     /// Index of the series in its partition.
     pub series: u32,
-    /// The index of the series under which these profiles are counted as pushes. One push can be split into several series of the same
-    /// profile type. It must count only once, so this is the first of those series.
+    /// The index of the series in which these profiles count towards the number of pushes. One push can be split into several series of the
+    /// same profile type. It must count only once, so the first of those series is used.
     pub owner: u32,
     /// The number, times and durations of the summarised profiles.
     pub summary: ConsecutivePushesSummary,
@@ -138,7 +139,7 @@ impl QueryRangeInIntervals {
 
     /// Lists the time intervals of length `step_ms` whose precomputed sums the query cannot use. A sum is unusable if the query needs only
     /// a part of it, or must split it between two result values. For example, a query that starts at 10:30 cannot use the sum from 10:00 to
-    /// 11:00. The exception is a partition that has no profiles on one side of that boundary.
+    /// 11:00. It can, however, if the partition has no profiles before 10:30.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
         let (first_ms, last_ms) = time_range_ms(partition);
         // If the cell length is a multiple of `step_ms`, cell boundaries never cut through a summed interval. Only the two ends of the
@@ -156,8 +157,8 @@ impl QueryRangeInIntervals {
 
     /// Plans which precomputed profile totals to read from a partition, and returns two plans.
     ///
-    /// The first plan reads the totals of pools. It is `None` if the query cannot use them. The second plan reads the remaining series
-    /// individually.
+    /// The first plan reads totals that were added up over groups of processes (pools). It is `None` if the query cannot use them. The
+    /// second plan reads each series that the first plan does not cover.
     pub fn plan_profile_totals_reads(
         self,
         partition: &PartitionMeta,

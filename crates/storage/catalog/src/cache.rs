@@ -82,7 +82,8 @@ struct Entry {
     confirmed: ConfirmedState,
     bytes: usize,
     used: u64,
-    /// The value of the cache's use counter when the tenant was last used before an earlier eviction. It is 0 if that is unknown.
+    /// If the tenant was evicted and then cached again, the logical time of its last use before the eviction. 0 if there is no record of an
+    /// eviction. It shows whether a newly cached tenant is used repeatedly.
     used_before: u64,
     is_settled: bool,
 }
@@ -107,8 +108,8 @@ pub(crate) struct Cache {
     newcomers: Queue,
     settled: Queue,
     traces: EvictedCatalogs,
-    /// For each tenant name, how many tenants of that name had been erased when the cached catalog was last used. A name can be reused
-    /// after its tenant is erased. If the count is higher now, the cached catalog belongs to an erased tenant.
+    /// For each tenant, the erasure count of its name when its catalog was last used. The count rises whenever a tenant of that name is
+    /// erased. If it has risen since, the name may belong to a new tenant, and the cached catalog is obsolete.
     endings: HashMap<TenantId, u64>,
     max: Size,
     tick: u64,

@@ -84,9 +84,9 @@ impl CatalogStore {
         Ok(found)
     }
 
-    /// Whether the catalog may have forgotten the write-ahead logs of `earlier`, its backup copy, for a normal reason. That happens when
-    /// all their rows have expired or were deleted. A later commit then names one of those logs or their blocks. A catalog that was lost
-    /// and recreated has no such commit.
+    /// Whether there is a harmless reason why the catalog refers to none of the write-ahead logs in its backup copy, `earlier`. The
+    /// harmless reason is that all rows of those logs have expired or were deleted. A commit since the backup has then removed one of those
+    /// logs or their blocks. A catalog that was lost and recreated has no such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,

@@ -148,8 +148,8 @@ pub struct BlockEmptiedByDelete {
 impl BlockEmptiedByDelete {
     /// Creates the record for a block whose rewrite under the id `rewritten_block_id` left no rows.
     pub fn new(block: &BlockMeta, rewritten_block_id: Ulid) -> Self {
-        // If one flush wrote several blocks, they all have the same log ranges. Except for the last of these blocks, do not record the
-        // ranges, because the rows of the other blocks would look deleted too.
+        // If one flush wrote several blocks, they all have the same log ranges. Recording the ranges for one block would make the rows of
+        // the others look deleted too. So record them only for the last block of a flush.
         let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
         let format = if is_plain { DELETE_FORMAT_VERSION } else { block.version };

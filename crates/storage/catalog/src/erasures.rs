@@ -59,8 +59,9 @@ pub(crate) struct StoredDeletes {
 impl StoredDeletes {
     /// Looks for proof that the catalog has lost commits, and returns the name of the write-ahead log that shows it.
     ///
-    /// The proof is a record that a delete request has emptied a block, although the catalog does not know that the block's rows were
-    /// flushed. An emptied block leaves no block behind, so comparing the catalog with the stored blocks would miss this loss.
+    /// When a delete request removes all rows of a block, it records the block's log segments. The catalog must list these segments as
+    /// flushed, unless it has lost a commit. The block itself no longer exists, so comparing the catalog with the stored blocks would miss
+    /// this loss.
     pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
         let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
         let uncovered = self.emptied.ranges().find(|range| match state.last_flushed_segment(&range.log) {

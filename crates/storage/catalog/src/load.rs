@@ -47,8 +47,8 @@ impl CatalogStore {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
-    /// Like [`load`](Self::load), but updates a cached state without the periodic listing, and so does not detect a
-    /// lost catalog. Use it for polling, where listings would cause most of the cost.
+    /// Like [`load`](Self::load), but skips the periodic listing of the catalog's objects, and so does not notice if commits have
+    /// disappeared from the bucket. Use it for polling, where listings would cause most of the cost.
     #[boxed]
     pub async fn load_without_periodic_object_listing(
         &self,
@@ -57,8 +57,8 @@ impl CatalogStore {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
-    /// Like [`load_without_periodic_object_listing`](Self::load_without_periodic_object_listing), but notices a lost catalog with a second
-    /// small request instead of a listing.
+    /// Loads the newest state, and checks with one more small request that its last commit or checkpoint is still in the bucket. This
+    /// detects a lost catalog. The catalog's objects are listed only if the check fails or the state must be loaded in full.
     #[boxed]
     pub async fn load_and_check_version_is_stored(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.load_without_periodic_object_listing(tenant).await?;

@@ -10,8 +10,8 @@ use flamelake_block::writer::PARTITIONS_MAX;
 
 /// Whether a flush wrote several blocks, and this block is one of them but not the last. Such a block is never merged.
 ///
-/// A flush starts another block when one reaches `PARTITIONS_MAX` partitions, so a very high number of partitions identifies such a block.
-/// More than half of the maximum is enough, because a delete request can remove some partitions later.
+/// A flush starts another block only when the current one reaches `PARTITIONS_MAX` partitions, so a non-final block is recognised by its
+/// number of partitions. The test requires only more than half of that maximum, because a delete request can remove some partitions later.
 pub fn is_non_final_block_of_flush(meta: &BlockMeta) -> bool {
     meta.level == 0 && meta.partition_count() > PARTITIONS_MAX / 2
 }

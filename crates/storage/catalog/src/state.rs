@@ -93,7 +93,7 @@ pub enum InvalidCommit {
     },
     /// The commit's range of write-ahead log segments is empty, or does not begin right after the last segment that is already in blocks.
     #[error(
-        "cannot record the segments ({from}, {to}] of the write-ahead log {log} as stored in blocks: the range must be non-empty and start right after segment {at}, the last one that is already in blocks"
+        "cannot record the segments after {from} and up to {to} of the write-ahead log {log} as stored in blocks: the range must be non-empty and start right after segment {at}, the last one that is already in blocks"
     )]
     Watermark {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -108,8 +108,8 @@ pub enum InvalidCommit {
 }
 
 impl CatalogState {
-    /// Whether the catalog has storage format 2 or later. Only then may the compactor write blocks in block format 2, because every process
-    /// of the cluster can read them.
+    /// Whether the catalog has storage format 2 or later. Such a catalog shows that every process of the cluster can read block format 2,
+    /// so only then may the compactor write that format.
     pub fn is_format_2_or_later(&self) -> bool {
         self.format >= CATALOG_FORMAT_WITH_SHARDS
     }

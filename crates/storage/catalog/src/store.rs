@@ -80,9 +80,9 @@ impl CatalogStore {
         self
     }
 
-    /// Gives this store access to the tenant settings that were made through the admin API. They tell the store which tenants were erased,
-    /// and which tenants have a retention that was set through that API. Earlier releases would ignore such a retention, so it needs
-    /// protection.
+    /// Gives this store access to the tenant settings that were made through the admin API. From them, the store learns which tenants were
+    /// erased, and which have a retention that was set through that API. Earlier releases would ignore such a retention, so these tenants'
+    /// catalogs get a format that those releases refuse to read.
     #[must_use]
     pub fn with_limits(self, limits: Arc<dyn LimitsSource>) -> Self {
         self.inner.limits.get_or_init(|| limits);

@@ -72,8 +72,8 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that were removed since the last usage count. Returns an empty list unless new profiles have arrived too. If both
-    /// happened, the day's total alone cannot show how many profiles are new.
+    /// Returns the blocks that were removed since the last usage count, but only if new profiles have also arrived since then. In that case
+    /// the day's total hides the new profiles: 10 removed and 3 new ones look like 7 removed ones.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {
         let mut ranges = live.iter().flat_map(|block| &block.log_ranges);
         let has_new_profiles = ranges.any(|range| self.log_ends.get(&range.log).is_none_or(|end| range.to > *end));

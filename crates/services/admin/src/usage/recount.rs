@@ -166,8 +166,8 @@ impl AdminService {
 }
 
 impl Occasion<'_> {
-    /// Returns the ids of the blocks whose removal is announced but not finished once this usage count ends. `before` is what the previous
-    /// count recorded.
+    /// Returns the ids of the blocks that are still waiting to be removed after this usage count. It starts from `before`, which the
+    /// previous count recorded. A count before a removal adds that removal's blocks, and a count after it drops them.
     fn list_leaving(self, before: Option<PendingRemoval>) -> BTreeSet<Ulid> {
         let mut leaving = before.unwrap_or_default().blocks;
         match self {

@@ -19,7 +19,7 @@ pub(super) fn to_date(day: i64) -> NaiveDate {
     DateTime::from_timestamp_millis(day * DAY_MS).unwrap_or_default().date_naive()
 }
 
-/// A calendar month, stored as the number of its first day. It displays as `2026-12`.
+/// A calendar month, which displays as `2026-12`. It is stored as the date of its first day, in days since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Month(i64);
 

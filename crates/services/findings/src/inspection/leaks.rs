@@ -40,8 +40,8 @@ impl Inspection<'_> {
             self.find_blocked(&profiled, changes).await?;
             coverages.push(DetectableLeaks::All);
         }
-        // Record which leaks this check had enough profiles to detect. If that differs between the service's profile types, record the type
-        // that allowed the least.
+        // Record which kinds of leaks this check had enough profiles to detect. If the service has several profile types, record the
+        // weakest of their results.
         if let Some(least) = coverages.into_iter().min() {
             changes.push(DocumentChange::LeaksChecked(service_key(self.service), least));
         }

@@ -56,8 +56,8 @@ impl Inspection<'_> {
             MeasuredResource::Wall
         };
         for subject in [time, MeasuredResource::Allocations] {
-            // CPU time or wall time is checked before allocations. If that first check of a rollout has found a regression or needs more
-            // profiles, skip the allocations of that rollout.
+            // A rollout is one version in one environment. Its CPU time or wall time is checked first. If that check has found a regression
+            // or needs more profiles, do not check the rollout's allocations.
             let is_settled = |it: &RolloutResult| {
                 matches!(it.rollout.outcome, RolloutOutcome::Fail(_) | RolloutOutcome::Open(NoVerdictReason::TooYoung))
             };

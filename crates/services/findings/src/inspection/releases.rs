@@ -96,7 +96,8 @@ impl Inspection<'_> {
             let is_aborted =
                 judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(NoVerdictReason::TooShort));
             // Schedule the next check after half of the release's current age, so that checks become less frequent. For example, a release
-            // that is 20 minutes old is checked again in 10 minutes. The age at which a release can pass caps this time.
+            // that is 20 minutes old is checked again in 10 minutes. Never schedule it later than the moment at which the release has run
+            // long enough to pass.
             let mut next_ms =
                 (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS);
             if let Some(error) = failure.filter(|_| new.verdict != ReleaseVerdict::Fail) {

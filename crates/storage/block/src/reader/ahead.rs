@@ -340,8 +340,9 @@ impl BlockReader {
         Ok(missing)
     }
 
-    /// Whether a query reads all rows that a partition has in a table, whichever series and time range it selects. `room` is the free space
-    /// of the sample cache, in bytes.
+    /// Whether a query will read all of a partition's rows in `table`, regardless of the series and time range that it selects. For a table
+    /// of samples, that happens only if all these rows will be cached. Their size is then subtracted from `room`, the free bytes of the
+    /// sample cache.
     fn reads_all_rows(
         &self,
         part: u16,

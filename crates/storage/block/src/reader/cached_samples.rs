@@ -27,7 +27,7 @@ impl SampleCache {
         self.0.get().is_some_and(|runs| runs.iter().all(OnceCell::initialized))
     }
 
-    /// Whether the samples of the run with this index are cached.
+    /// Whether the samples of one run are cached. A run is a group of consecutive series with the same profile type.
     pub(super) fn has(&self, run: usize) -> bool {
         self.0.get().and_then(|runs| runs.get(run)).is_some_and(OnceCell::initialized)
     }
@@ -38,7 +38,8 @@ impl SampleCache {
     }
 }
 
-/// Groups items, which must be sorted by series, by the run that contains their series.
+/// Groups items by run, that is, by the group of consecutive series with the same profile type to which their series belongs. The items
+/// must be sorted by series.
 pub(super) fn group_by_run<'p, T>(
     index: PartitionIndex<'p>,
     ordered: &'p [T],
@@ -81,7 +82,7 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Returns all stack ids and sample values of one run from the cache.
+    /// Returns the cached stack ids and sample values of one run, a group of consecutive series with the same profile type.
     ///
     /// On a cache miss, the samples are read and cached if `keep` is true and they fit. Otherwise the result is `None`.
     pub(super) async fn cached_samples(

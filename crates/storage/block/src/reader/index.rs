@@ -30,7 +30,8 @@ pub(super) struct SeriesIndex {
     scales: Vec<i64>,
     /// For each series, the range of its rows in the partition's list of profiles. The ranges are in order and cover the whole partition.
     ranges: Vec<Range<u32>>,
-    /// The first series of each run, in order. The runs cover the whole partition.
+    /// The index of the first series of each run, in order. A run is a group of consecutive series with the same profile type. The runs
+    /// cover the whole partition.
     runs: Vec<u32>,
     label_bytes: usize,
 }
@@ -103,17 +104,17 @@ impl<'a> PartitionIndex<'a> {
         rows.get(start..end).unwrap_or_default()
     }
 
-    /// Returns the number of runs.
+    /// Returns the number of runs, which are groups of consecutive series with the same profile type.
     pub(super) fn runs(self) -> usize {
         self.series.runs.len()
     }
 
-    /// Returns the index of the run that contains a series.
+    /// Returns the index of the run (a group of consecutive series with the same profile type) that contains a series.
     pub(super) fn run_of(self, series: u32) -> usize {
         self.series.runs.partition_point(|start| *start <= series).saturating_sub(1)
     }
 
-    /// Returns the series in a run.
+    /// Returns the indexes of the series in a run, a group of consecutive series with the same profile type.
     pub(super) fn series_of(self, run: usize) -> Range<u32> {
         let end = self.series.ranges.len() as u32;
         let at = |run: usize| self.series.runs.get(run).copied().unwrap_or(end);

@@ -164,7 +164,7 @@ pub(super) fn batches<'a>(wanted: &[Piece<'a>], rows_max: u64) -> Vec<Vec<Piece<
     out
 }
 
-/// For each piece, returns the range that its samples have in the decoded batch.
+/// Pairs each piece (consecutive profiles of one series) with the index range of its samples in the decoded batch.
 pub(super) fn piece_positions<'a>(batch: &[Piece<'a>]) -> impl Iterator<Item = (Piece<'a>, Range<usize>)> + Send {
     let mut end = 0;
     batch.iter().map(move |piece| {

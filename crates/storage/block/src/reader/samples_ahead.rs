@@ -183,8 +183,8 @@ impl BlockReader {
                     let more = self.missing_rows(part, series, from, to, SampleReadMode::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
-                    // Each time range without precomputed sums has reserved cache space for the samples of the same profile type. They are
-                    // cached only once, so count only the largest reservation.
+                    // `missing_rows` may have reserved cache space for all samples of the profile type, and would do so again for each time
+                    // range. These samples are cached only once, so undo the reservation here and remember only the largest.
                     left = left.min(std::mem::replace(&mut plan.room, room));
                 }
             }

@@ -1,7 +1,7 @@
 //! Renumbers a tree in preorder and drops unused nodes. Related nodes then end up close together on disk, and each subtree is a range of
 //! ids.
 
-/// The value that replaces the new id of a tree node that was dropped because it is unused.
+/// Marks a tree node that has no new id, because it is unused and was dropped.
 pub(super) const DROPPED: u32 = u32::MAX;
 
 /// A renumbered tree, with the mapping between old and new ids.

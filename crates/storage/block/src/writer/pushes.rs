@@ -18,10 +18,11 @@ use crate::table::PUSH_COLUMNS;
 
 /// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
 const REDUCTION_MIN: usize = 6;
-/// The range of the ratio of elapsed time to profiled time in which a process counts as continuously profiled. For example, 10 seconds of
+/// A process counts as continuously profiled if its elapsed time divided by its profiled time is in this range. For example, 10 seconds of
 /// profiles in every 11 seconds give 1.1. A higher ratio means that profiles are missing, and they could be in another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
-/// How much the weights of the processes in one pool may differ. Queries use the same tolerance when they group processes by weight.
+/// Processes are added up in one pool only if their weights round to the same multiple of this value. A weight is elapsed time divided by
+/// profiled time. Queries use the same tolerance when they group processes by weight.
 const WEIGHT_TOLERANCE: f64 = 0.02;
 
 /// The profiles of one series, in the order of time.
@@ -33,10 +34,11 @@ pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
 struct Pool {
     /// For each process in the pool, the indexes of its series.
     processes: Vec<Vec<u32>>,
-    /// The sum of the absolute values of the totals of all profiles in this group. Each process adds 1 more, so that the sum is never 0.
+    /// The total cost of the pool's processes. The cost of a process is the sum of the absolute totals of its profiles, plus 1 so that it
+    /// is never 0.
     cost: f64,
-    /// The pool's average weight is this sum divided by `cost`. Each process adds its own weight, multiplied by what it has added to
-    /// `cost`.
+    /// The sum of `weight * cost` over the pool's processes, where a weight is elapsed time divided by profiled time. Dividing this sum by
+    /// `cost` gives the pool's average weight.
     weighted_cost: f64,
 }
 

@@ -16,8 +16,9 @@ const LONG_STEPS: usize = 2;
 /// A service's precomputed sums must have at least this many times fewer rows than its samples. If they have too many rows, the sums with
 /// the shortest time interval are dropped first.
 const REDUCTION_MIN: usize = 16;
-/// Replaces `REDUCTION_MIN` if only the sums over a day and over 6 hours are left. It allows more rows, because these sums matter most.
-/// Without them, a query of a long time range would have to read the partition's individual profiles.
+/// The factor by which a service's sums must reduce its rows if only the sums over a day and over 6 hours are left. It is lower than
+/// `REDUCTION_MIN`, because these sums matter most. Without them, a query of a long time range would have to read the partition's
+/// individual profiles.
 const LONG_REDUCTION_MIN: usize = 4;
 
 /// The sums for each profile type and time interval. The key is the first series of the profile type, and the index of the interval. The

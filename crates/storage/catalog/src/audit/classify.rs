@@ -109,7 +109,8 @@ pub(crate) struct Audit {
     /// For each delete request, the positions in the write-ahead logs up to which it applies, as a log name and a segment number. Rows at
     /// or below such a position must not be replayed from the log.
     pub(crate) fences: Vec<(String, u64)>,
-    /// The name of a write-ahead log from which an ingester would replay deleted rows, if there is such a log.
+    /// The name of a write-ahead log that has deleted rows which the catalog does not record as flushed. This proves that the catalog has
+    /// lost commits. An ingester would replay these rows and bring them back.
     pub(super) uncovered_log: Option<String>,
 }
 
