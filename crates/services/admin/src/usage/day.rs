@@ -72,7 +72,7 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that were removed since the last usage count, but only if new profiles have also arrived since then. In that case
+    /// Returns the blocks that were removed since the last usage count, but only if new profiles have arrived too. In that case
     /// the day's total hides the new profiles: 10 removed and 3 new ones look like 7 removed ones.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {
         let mut ranges = live.iter().flat_map(|block| &block.log_ranges);
