@@ -31,9 +31,8 @@ pub(crate) fn show_warnings(client: &Client) {
     client.warnings().iter().for_each(|text| print_to_stderr(&format!("note: {text}")));
 }
 
-/// Creates a [`QueryClient`], and prints a warning if that client has shortened the time range. The client shortens a range that needs
-/// several requests and starts earlier than the server allows. The server never sees the original range, so it cannot send the warning
-/// itself.
+/// Creates a [`QueryClient`], and prints a warning if the start of `range` was cut off because it is older than the server allows. Usually
+/// the server sends that warning. But for a range that is split into several requests, the client does the cutting, so it must warn too.
 pub(crate) async fn open_queries(
     client: Client,
     selector: String,

@@ -47,7 +47,7 @@ pub(crate) struct Credentials {
     pub(crate) target_tls_key: Option<PathBuf>,
 }
 
-/// Why a program did not return a profile. Each message is printed after the program's address.
+/// Why fetching a profile from a profiled program failed. Each message is printed after the program's address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FetchError {
     #[error("the program cannot be reached: {0}")]
@@ -63,7 +63,8 @@ pub(crate) enum FetchError {
     /// A Go program can take only one CPU profile at a time.
     #[error("the program is already being profiled by another tool")]
     Busy,
-    /// Before Go 1.23, a CPU profile must be shorter than the server's `WriteTimeout`.
+    /// The program or a proxy does not allow a CPU profile of the requested duration. Before Go 1.23, the duration must be shorter than the
+    /// `WriteTimeout` of the program's HTTP server.
     #[error("the program refuses a CPU profile of this length, because of its WriteTimeout or the timeout of a proxy")]
     TooLong,
     #[error("{0}")]

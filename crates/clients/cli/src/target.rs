@@ -107,7 +107,7 @@ pub async fn flush_tenant(url: &str, tenant: &str) -> anyhow::Result<()> {
 /// Returns the address of the web UI for links, without any user name or password.
 pub(crate) fn page(base: &str) -> String {
     let Ok(mut url) = Url::parse(&format!("{base}/")) else { return "/".to_owned() };
-    // Both calls fail only for URLs that cannot contain credentials.
+    // Ignore the results: removing the user name and the password fails only for URLs that cannot contain them.
     let _ = (url.set_username(""), url.set_password(None));
     url.to_string()
 }

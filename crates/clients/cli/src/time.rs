@@ -108,7 +108,7 @@ impl Zone {
     fn show_range(self, [start, end]: [i64; 2]) -> String {
         let from = self.show(start);
         let until = self.show(end);
-        // Do not repeat the date.
+        // If the range starts and ends on the same day, show the date only once.
         let (day, clock) = until.split_once(' ').unwrap_or_default();
         let until = if from.starts_with(day) { clock } else { &until };
         format!("{from} to {until} {}", self.name(end))

@@ -62,7 +62,7 @@ impl Client {
             .await
     }
 
-    /// Lists the releases of a service. With a version, the list has exactly that release.
+    /// Lists the releases of a service. If `version` is not empty, the list contains only the release with that version.
     #[boxed]
     pub async fn fetch_releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
         let service = service.to_owned();

@@ -46,8 +46,8 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// The time range in Unix milliseconds, both ends included. If the range is so long that it needs several requests, any part that is
-    /// older than the server allows has been cut off.
+    /// The time range in Unix milliseconds, both ends included. If it must be split into several requests, it has been shortened so that
+    /// it starts no earlier than the server allows.
     pub range: [i64; 2],
     /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,

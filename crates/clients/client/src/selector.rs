@@ -76,7 +76,7 @@ fn name(text: &str) -> Option<(&str, &str)> {
     Some((name.trim(), after)).filter(|(name, _)| !name.is_empty())
 }
 
-/// Returns the value at the start of a text, quoted, and the text after the following comma.
+/// Parses the label value at the start of `text`. Returns the value in double quotes, and the remaining text without the separating comma.
 fn value(text: &str) -> Option<(String, &str)> {
     if !text.starts_with(['"', '\'', '`']) {
         let (value, rest) = text.split_at(end_of_value(text));

@@ -10,7 +10,7 @@ pub(crate) struct ToolError(pub(crate) String);
 
 impl From<CallError> for ToolError {
     fn from(error: CallError) -> Self {
-        // The message of a failed connection names the server's address, which may have a password.
+        // Mask credentials, because a connection error includes the server's URL, which may contain a password.
         let CallError::Refused { code, message } = error else { return Self(mask_url_credentials(&error.to_string())) };
         // Replace the client library's hints, which name command-line flags that do not apply to `/mcp`.
         let hint = match code.as_str() {

@@ -92,8 +92,8 @@ impl Page {
         }
     }
 
-    /// Records that `count` rows of the list `name` were omitted from the answer. It adds a note for the assistant, which consists of
-    /// `count` followed by `sentence`. Does nothing if `count` is 0.
+    /// Records that `count` rows of the list `name` were omitted from the answer, and adds the note `{count} {sentence}` for the assistant.
+    /// Does nothing if `count` is 0.
     pub(crate) fn left_out(&mut self, name: &str, count: usize, sentence: &str) {
         if count > 0 {
             self.json_bytes += name.len() + 12;

@@ -38,10 +38,11 @@ pub(crate) fn reading(value: f64) -> Value {
     json!(if short.abs() >= 1e3 { value.round() } else { short })
 }
 
-/// Adds optional fields to the JSON row of one group of profiles. They are omitted where possible, so that more rows fit into an answer.
+/// Adds the fields that are needed to interpret the cost in one JSON row. `group` is the cost of that row, and `whole` is the total cost of
+/// all rows. To save space, fields are added only in these cases:
 ///
-/// - The unit, and whether the cost is a rate, average or sum, are added if they differ from those of the total cost `whole`.
-/// - If the cost is an average over several processes, the number of processes and their combined cost are added.
+/// - If the row's unit or its aggregation (rate, average or sum) differs from the total's, both are added.
+/// - If the row's cost is an average over several processes, their number and their combined cost are added.
 pub(crate) fn qualify_row(row: &mut Value, group: &AggregatedProfileValue, whole: &AggregatedProfileValue) {
     if (group.measure, &group.value_unit) != (whole.measure, &whole.value_unit) {
         row["measure"] = json!(group.measure);

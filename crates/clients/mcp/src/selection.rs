@@ -107,8 +107,8 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
     let (problem, choices) = match resolve_profile_types(name, types) {
         Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
             let type_id = match &stored_types[..] {
-                // The name `memory` has resolved to allocation profiles, which the user may not expect. Send that name instead of the type
-                // ID, because only then does the server add a warning about it.
+                // The assistant asked for `memory`, but that matched allocation profiles and not memory in use. The server warns about this
+                // only if it resolves the name itself, so send the name instead of the type ID.
                 _ if warning_if_memory_resolved_to_allocations(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
                 several if name.is_empty() => group_types_by_measurement(several).remove(0).name,

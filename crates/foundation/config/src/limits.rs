@@ -202,7 +202,8 @@ pub trait LimitsSource: Debug + Send + Sync {
     fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
-    /// Returns the current life of each tenant name. When a tenant is removed and created again under the same name, a new life begins.
+    /// Returns the table that tells apart tenants that have had the same name. Each of them is called a life of that name: removing a
+    /// tenant and creating it again begins a new life.
     fn lives(&self) -> flamelake_model::TenantLives {
         flamelake_model::TenantLives::default()
     }

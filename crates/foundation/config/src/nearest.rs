@@ -13,7 +13,7 @@ fn similarity(word: &str, candidate: &str) -> f64 {
     let last = |text: &str| text.rsplit('.').next().map(str::to_owned).unwrap_or_default();
     let whole = strsim::jaro(word, candidate);
     let part = strsim::normalized_damerau_levenshtein(&last(word), &last(candidate));
-    // Use the better of two scores: one for the whole key, and one that mostly weighs its last segment. The second gets a penalty of 0.02.
-    // Otherwise the exact name under a wrong prefix would beat a small typo under the right prefix.
+    // Use the better of two scores: one for the whole key, and one that mostly weighs its last segment. Subtract 0.02 from the second, so
+    // that a key with a small typo beats one that only shares the last segment.
     whole.max(0.3 * whole + 0.7 * part - 0.02)
 }

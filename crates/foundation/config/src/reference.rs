@@ -6,7 +6,7 @@ use serde_yaml_ng::{Mapping, Value};
 
 use crate::{ConfigKeySpec, ConfigSection, ConfiguredValues, mask_url_credentials};
 
-/// Keys by section, in the order of their declaration.
+/// Groups the configuration keys by section, in the order of their declaration.
 fn sections(specs: &[ConfigKeySpec]) -> Vec<(&str, Vec<&ConfigKeySpec>)> {
     let mut sections: Vec<(&str, Vec<&ConfigKeySpec>)> = Vec::new();
     for spec in specs {

@@ -271,8 +271,8 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits
     let given: Vec<_> =
         values.key_specs().iter().filter(|spec| values.is_explicitly_set(spec.key)).map(|spec| spec.field).collect();
     let limits = Limits::load_over(defaults.clone(), &mut values)?;
-    // Check that `hourly_retention_period` is not shorter than `retention_period`, but only if this tenant sets the former itself. A tenant
-    // may set a `retention_period` that is longer than the default `hourly_retention_period`.
+    // Compare the two retention periods only if this tenant sets `hourly_retention_period` itself. It is valid for a tenant to raise only
+    // `retention_period`, even above the default `hourly_retention_period`.
     if given.contains(&HOURLY_RETENTION) {
         limits.check_hourly_retention_is_not_shorter(origin)?;
     }

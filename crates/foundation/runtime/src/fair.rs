@@ -23,8 +23,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// How often the usage counts of all keys are halved: once per this many permits granted in total. Only about the last second of usage then
-/// matters. A new key starts at 0, but cannot monopolise the permits for longer than that.
+/// After this many permits have been granted, every key's count of permits is halved, so that old usage is forgotten within about a second.
+/// This also limits how long a new key, whose count starts at 0, is preferred over the others.
 const DECAY_EVERY: u64 = 256;
 
 /// Identifies one of the parties, such as tenants, between which the semaphore's permits are shared fairly.
@@ -253,8 +253,8 @@ impl<K: FairnessKey, F> std::fmt::Debug for FairFuture<K, F> {
 
 impl<K: FairnessKey, F> FairFuture<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
-        // Give up the permit if a waiting key has recently used no more permits than this one. This task then queues behind the other tasks
-        // of its own key.
+        // Pass the permit on if another key is waiting and has recently had no more permits than this future's key. This future then
+        // rejoins the end of its key's queue.
         if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
         }

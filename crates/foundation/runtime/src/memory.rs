@@ -67,9 +67,10 @@ impl MemoryPressure {
         Some(max.saturating_sub(resident()?))
     }
 
-    /// Returns the memory limit if the process uses more than that, and otherwise `None`. `bytes_to_allocate` is the amount that the caller
-    /// is about to allocate. Measuring takes a few microseconds, so below the limit it is repeated only after these amounts add up to 1
-    /// MiB.
+    /// Checks whether the process is above its memory limit. Returns the limit in bytes if it is, and otherwise `None`.
+    ///
+    /// `bytes_to_allocate`, the size of the caller's next allocation, only decides when to measure again. Measuring takes a few
+    /// microseconds, so while the process is below the limit, it is done once per 1 MiB of such allocations.
     pub fn limit_bytes_if_exceeded(&self, bytes_to_allocate: u64) -> Option<u64> {
         let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
         let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate)

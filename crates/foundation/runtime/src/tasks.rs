@@ -75,7 +75,7 @@ fn record_failure(failed: &watch::Sender<Option<SupervisorError>>, error: Superv
     });
 }
 
-/// The name of the task that a test wants to panic. It is global, so that components need not pass it along.
+/// The name of the task that must panic at its start, for tests. It is global, so that components need not pass it along.
 static PANICKING_TASK: OnceLock<String> = OnceLock::new();
 
 /// Makes the task with this name panic when it starts, to test how the process handles that.

@@ -52,7 +52,7 @@ pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
     Ok(writer.out)
 }
 
-/// The JSON text of numbers below this value is cached. With its quotes and a comma, it fits into eight bytes.
+/// The JSON text of numbers below this value is cached. The longest such text, `"99999",` with its quotes and comma, fits into eight bytes.
 const SMALL_MAX: usize = 100_000;
 
 struct Writer {

@@ -43,8 +43,10 @@ pub struct StoredToken {
     pub author: TokenCreatorKind,
 }
 
-/// The kind of caller that stored a token through the admin API. A caller submits only a hash, which could be the hash of another tenant's
-/// name or token. To prevent abuse of that, only the tokens that an operator stored may affect the requests of other tenants.
+/// The kind of caller that stored a token through the admin API.
+///
+/// This matters because a caller can store any hash as a token, even the hash of another tenant's name or token. Only tokens from an
+/// operator are therefore trusted to affect the requests of other tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenCreatorKind {
     /// A caller with the right `admin` for all tenants.
@@ -62,15 +64,15 @@ pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
     fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
-    /// Returns the number of a tenant's current life. The number changes when a tenant is removed and created again under the same name.
-    /// Returns `None` if the erasure of a removed tenant has started and the tenant has not been created again.
+    /// Returns a number that tells the current tenant with this name apart from earlier, removed tenants with the same name. Returns `None`
+    /// if the tenant's data is being erased or has been erased, and the name has not been reused.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.
     fn record_request(&self, record: TokenUseOrRefusalRecord<'_>);
 }
 
 /// Detects that a tenant was removed while a request was running. A new tenant may be created under the same name, and a slow request must
-/// not reach that tenant's data. So this records which life each tenant name had when the request was admitted.
+/// not reach that tenant's data. So this remembers which tenant each name referred to when the request was admitted.
 #[derive(Debug, Default)]
 pub struct TenantRemovalDetector {
     gate: Option<Arc<dyn TenantAndTokenDirectory>>,

@@ -97,7 +97,7 @@ pub struct AdmittedRequest {
 struct RequestFacts {
     tenancy: TenancyMode,
     required: RequiredAccess,
-    /// The tenant header holds a token, so it must not be recorded.
+    /// Whether the client put a token into the tenant header by mistake. If so, the header's value must not be recorded.
     hides_tenant: bool,
 }
 
@@ -217,7 +217,8 @@ impl AccessGuard {
         Ok(AdmittedRequest { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
     }
 
-    /// Returns what a refused request required and the name of its token, for the audit log.
+    /// Returns the access that a request's path requires, and the name of the request's token. The audit log records both for a refused
+    /// request.
     pub fn required_access_and_token_name<B>(&self, request: &Request<B>) -> (RequiredAccess, Option<Arc<str>>) {
         ((self.access)(request.uri().path()), self.find_name(request.headers()))
     }
@@ -312,8 +313,8 @@ impl AccessGuard {
         let Some(StoredToken { name, grant, author }) = self.find_stored(token) else {
             return file.find(token).map(Ok);
         };
-        // The tokens file overrides a token stored through the admin API in two cases. The first is that the stored tokens cannot be read.
-        // The second is that the stored token was created by a user who administers only some tenants.
+        // Prefer the entry in the tokens file if the tokens of the admin API cannot be read. Also prefer it if the stored token was created
+        // by an administrator of only some tenants, who must not be able to override the file.
         let is_unreadable = grant.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable);
         if (is_unreadable || author == TokenCreatorKind::Customer)
             && let Some(identity) = file.find(token)
@@ -491,8 +492,8 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: TenancyMode) -> Result<
 fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         RequiredAccess::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
-        // Check the token's tenants only if `delete` was granted explicitly. A line in the older format of the tokens file gets `delete`
-        // through `admin`. Without multi-tenancy, that implied right applies whichever tenants the line names.
+        // For `delete`, require the tenant `anonymous` only if the token's line names that right explicitly. In the older format of the
+        // tokens file, `admin` implies `delete`, and such a token may delete whichever tenants its line lists.
         RequiredAccess::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
         RequiredAccess::Needs(Right::Admin)
         | RequiredAccess::AnyToken

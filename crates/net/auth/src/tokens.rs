@@ -206,8 +206,8 @@ impl TokensFile {
         groups
     }
 
-    /// Combines the rights and tenants of the groups that a signed-in user belongs to. If any of them has the `needed` right, the groups
-    /// without it are ignored. This keeps a right of one group from extending to the tenants of another group.
+    /// Returns the identity of a signed-in user, with the combined rights and tenants of their groups. If some groups have the `needed`
+    /// right, only those count. Otherwise, `delete` from a group for tenant A would also apply to tenant B of a read-only group.
     pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<Right>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
@@ -306,7 +306,8 @@ pub fn generate_token(grant: &TokenGrant, name: &str) -> Result<NewToken, String
     draw_token::<TOKEN_RANDOM_BYTES>(PREFIX, grant, name)
 }
 
-/// Like [`generate_token`], but the token has 32 hexadecimal digits. Datadog's profiler for Java sends no other key.
+/// Generates a token of 32 hexadecimal digits, the only form of API key that Datadog's profiler for Java sends. Otherwise it works like
+/// [`generate_token`].
 pub fn generate_datadog_token(grant: &TokenGrant, name: &str) -> Result<NewToken, String> {
     draw_token::<16>("", grant, name)
 }

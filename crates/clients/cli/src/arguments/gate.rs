@@ -58,8 +58,7 @@ impl GateArgs {
                 format_change(work)
             )
         });
-        // Print the line with the result of the check only if the server's response has the field `regressions`. The line is derived from
-        // that field, which older servers do not send.
+        // Older servers do not send the field `regressions`, from which the line `outcome` is derived. Omit that line for them.
         Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
     }
 }

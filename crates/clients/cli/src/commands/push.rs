@@ -153,8 +153,11 @@ impl PushInput {
         self.fetched.clone().map_or_else(|| read(&self.path), unpack)
     }
 
-    /// Returns the file's contents as pprof, so that its cumulative values can be subtracted from those of another file. Also returns a
-    /// file name from which the label `__name__` is derived. Returns `None` if the file's format does not allow subtraction.
+    /// Converts the file to pprof, so that its cumulative values can be subtracted from those of another file. Returns `None` if its format
+    /// does not allow subtraction.
+    ///
+    /// The returned path is a hint for deriving the label `__name__`. It is the file's path for pprof, and the value of `__name__` itself
+    /// for a text format.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
         match self.push.format.or_else(|| ProfileFileFormat::detect(&plain).ok())? {
             ProfileFileFormat::Pprof => Some((path.to_owned(), plain)),

@@ -25,8 +25,9 @@ fn ms(text: &str) -> Option<i64> {
 }
 
 impl TimeRangeLimits {
-    /// Returns how far back queries can reach: the look-back limit or the retention period, whichever is shorter, as the server formats it.
-    /// If the tenant keeps hourly sums for longer, their retention period counts.
+    /// Returns how far back in time queries can reach, as text such as `30d`, or `None` if there is no limit. This is the shorter of
+    /// `max_query_lookback` and the retention period. If old profiles are kept longer as one sum per hour, that longer retention period is
+    /// used.
     pub fn formatted_max_query_lookback(&self) -> Option<&str> {
         let has_sums = ms(&self.retention_period).is_some_and(|first| Some(first) < ms(&self.hourly_retention_period));
         let texts: [&str; 2] =

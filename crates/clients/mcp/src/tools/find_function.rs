@@ -96,8 +96,8 @@ impl ToolCall for FindFunction {
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
             let mut row = cost_row(rows.len(), service, report, row, file);
-            // Keep `qualify_row` from adding the number of processes to the row, by passing 1 for it. That number applies to the whole
-            // service and not to this function.
+            // Omit the number of processes from the row, because it describes the whole service and not this function. `qualify_row` omits
+            // it if it is 1.
             qualify_row(&mut row.json, &AggregatedProfileValue { processes: 1.0, ..report.total.clone() }, &all.total);
             rows.push(row);
         }

@@ -41,8 +41,8 @@ pub struct QueryAnswerChunkAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
-    /// Which call tree nodes the query asked for. This request also holds the call tries that the querier has cached, so that the result
-    /// can refer to them by ID. A call trie is a call tree without its costs.
+    /// The query's request for call tree nodes, which is needed to decode the result. It includes the call trees, without costs, that the
+    /// querier has cached. The result may refer to those by ID instead of containing them.
     demand: HeaviestNodesRequest,
 }
 
@@ -73,8 +73,8 @@ impl QueryAnswerChunkAssembler {
         Ok(())
     }
 
-    /// Estimates the memory needed to decode the chunks received so far. A call tree node takes about 6 bytes encoded and 30 bytes decoded.
-    /// The estimate is lower if the query accepts complete trees, because their encoding only doubles in size when decoded.
+    /// Estimates the memory needed to decode the chunks received so far, as six times their size. A call tree node takes about 6 bytes
+    /// encoded, plus 30 bytes decoded. The factor is three if the query accepts complete call trees, which grow less when decoded.
     pub fn decoded_bytes_estimate(&self) -> usize {
         self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
     }

@@ -1,5 +1,5 @@
-//! Converts two kinds of values to and from the protobuf messages of `flamelake.query.v1`. One is push coverage, which says which processes
-//! pushed profiles and when. The other is the filters that select profiled processes.
+//! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
+//! It also converts the filters that select profiled processes.
 
 use flamelake_model::coverage::{
     ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, SampleSumsForGroupByValues,

@@ -13,8 +13,8 @@ impl From<&HeaviestNodesOfOneServer> for v1::Treetop {
     fn from(top: &HeaviestNodesOfOneServer) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
-        // To save space, send a list of costs as an empty list if all its entries are 0. This happens to `rests`, the costs of omitted
-        // children, if the tree is complete. It also happens to `values` if only the call paths are sent.
+        // Extracts one cost from every node into a list. To save space, the list is left empty if all its entries would be 0. For example,
+        // `rests` holds the costs of omitted children, so it is empty for a complete tree.
         let column = |number: fn(&LocalTopKNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),

@@ -1,5 +1,5 @@
-//! Converts complete call trees to and from the protobuf messages of `flamelake.query.v1`. It also converts the conditions under which the
-//! querier accepts complete trees. Each tree is sent in two parts: its call paths, called a call trie, and a list of costs.
+//! Converts complete call trees, and the querier's conditions for accepting them, to and from the protobuf messages of
+//! `flamelake.query.v1`. Each tree is sent in two parts: its structure without any costs (a "call trie"), and a list of the costs.
 
 use std::sync::Arc;
 

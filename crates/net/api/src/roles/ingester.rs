@@ -13,11 +13,11 @@ use flamelake_pprof::frame::ProfileFrame;
 
 use super::member::ClusterMemberHandle;
 
-/// Asks an ingester to store profiles of one tenant durably. Each profile is sent as a profile frame, which is one normalised profile of
-/// one service.
+/// Asks an ingester to store profiles of one tenant durably. Each profile is sent in the server's internal encoding, called a profile
+/// frame, which is unrelated to stack frames.
 #[derive(Clone, Debug)]
 pub struct AppendRequest {
-    /// The tenant that owns all of the frames.
+    /// The tenant that owns all profiles of this request.
     pub tenant: TenantId,
     /// The profiles to store. The response has one outcome for each, in the same order.
     pub frames: Vec<AppendFrame>,
@@ -31,7 +31,7 @@ pub struct AppendFrame {
     pub encoded: Bytes,
     /// Decides which ingester gets this profile if its service is spread over several ingesters.
     pub shard_key: u64,
-    /// The decoded frame, if available, so that an ingester in the same process need not decode it again.
+    /// The profile in decoded form, if available, so that an ingester in the same process need not decode `encoded` again.
     pub decoded: Option<Arc<ProfileFrame>>,
 }
 
@@ -54,8 +54,8 @@ pub struct LastLogPositionInBlocks {
     pub through: u64,
 }
 
-/// A query to an ingester. `watermarks` says how far each write-ahead log is already stored in blocks. The ingester reads only the rows
-/// after those positions, so no row is counted twice.
+/// A query for the profiles that an ingester holds in memory. Profiles that are already stored in blocks must not be counted twice. So the
+/// ingester reads only those after the write-ahead log positions in `watermarks`.
 #[derive(Clone, Debug)]
 pub struct IngesterQuery {
     /// The tenant whose data is read.
@@ -86,9 +86,9 @@ pub trait IngesterQueryApi: Send + Sync {
     /// example, needed rows may have moved from memory into blocks that this catalog does not list yet. The caller then retries with a
     /// newer catalog.
     async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
-    /// Answers in place of the unresponsive ingester `missing`, by reading that ingester's write-ahead log from the bucket. Like `query`,
-    /// it fails with `failed_precondition` if the request's catalog is outdated. It also fails that way if more of the log has been stored
-    /// in blocks than the request states.
+    /// Answers a query on behalf of the unresponsive ingester named `missing`, by reading that ingester's write-ahead log from the bucket.
+    /// Fails with `failed_precondition` if the request is based on an outdated list of blocks. That includes the case that more of the log
+    /// is in blocks than `request.watermarks` states.
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
 }
 
@@ -97,8 +97,8 @@ pub trait IngesterQueryApi: Send + Sync {
 pub trait IngesterAdminApi: Send + Sync {
     /// Writes the in-memory rows of one tenant, or of all tenants, into blocks and commits them.
     ///
-    /// While an ingester holds rows of a tenant, the tenant's catalog has an entry that says so, called an open mark. A flush of a single
-    /// tenant also restores this ingester's open marks if they were lost.
+    /// Flushing a single tenant also repairs its catalog (its list of blocks). The catalog should have entries saying that this ingester
+    /// holds rows of the tenant, and lost entries are restored.
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError>;
     /// Flushes all tenants and deletes the parts of the write-ahead log that blocks now cover. Fails if the log still holds data that was
     /// acknowledged before the call.
@@ -113,9 +113,12 @@ impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for
 /// The ingesters that accept pushes, according to the ring at this moment.
 #[async_trait]
 pub trait IngestersForPushes: Send + Sync {
-    /// Returns up to `count` ingesters to which a service's profiles can be sent, in order of preference. The ingester that is assigned to
-    /// the service comes first. The other ingesters of the tenant follow; `tenant_shards` is the number that the tenant uses. Their
-    /// neighbours on the hash ring come last. Empty if no ingester accepts pushes.
+    /// Returns up to `count` ingesters to which a service's profiles can be sent, or an empty list if no ingester accepts pushes.
+    /// `tenant_shards` is the number of ingesters over which the tenant is spread. The order of preference is:
+    ///
+    /// - the ingester that is assigned to the service
+    /// - the tenant's other ingesters
+    /// - the ingesters next to those on the hash ring
     fn for_service(
         &self,
         tenant: &TenantId,
@@ -123,9 +126,9 @@ pub trait IngestersForPushes: Send + Sync {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>>;
-    /// Returns the number of ingesters over which a service's profiles are spread. All distributors agree on this number for profiles with
-    /// the timestamp `time_ns`. If `service` is `None`, the number is for the whole tenant. `needed` is the number of ingesters that the
-    /// pushes to this distributor alone would require.
+    /// Returns the number of ingesters over which to spread the profiles of `service`, or of the whole tenant if `service` is `None`.
+    /// `needed` is the number that this distributor proposes, based on the pushes that it receives. The result is the same on all
+    /// distributors for profiles with the timestamp `time_ns`.
     fn agree_on_shards(&self, _tenant: &TenantId, _service: Option<&str>, needed: usize, _time_ns: i64) -> usize {
         needed
     }

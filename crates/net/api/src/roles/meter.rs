@@ -29,8 +29,8 @@ const NAME_BYTES_MAX: usize = 256;
 pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, ServiceUsageCounters>>);
 
 impl DailyUsage {
-    /// Adds the usage counters of `other` to these. If `tenant` is given, only the counters for that tenant name are added. They include
-    /// those of tenants that were created again under the name, whose keys have the form `name@…`.
+    /// Adds the usage counters of `other` to these. If `tenant` is given, only its counters are added, including those of any other tenant
+    /// that has had the same name. For `acme`, these are the keys `acme`, `acme@1` and so on.
     pub fn add_counters_from(&mut self, other: &Self, tenant: Option<&str>) {
         let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
         // In ASCII, `A` comes right after `@`. So this range has exactly the keys that begin with `name@`.
@@ -52,8 +52,8 @@ pub struct UsageMeter {
 }
 
 impl UsageMeter {
-    /// Creates empty usage counters. `tenant_lives` gives the current life of each tenant name. A tenant that was removed and created
-    /// again has a new life, and is counted separately.
+    /// Creates empty usage counters. `tenant_lives` tells a recreated tenant apart from a removed one with the same name, so that the two
+    /// are counted separately.
     pub fn new(tenant_lives: TenantLives) -> Self {
         Self { lives: tenant_lives, days: Mutex::default(), stored_bytes: Mutex::default() }
     }

@@ -44,7 +44,8 @@ pub struct TimeWindowTotalsQuery {
     pub end_ms: i64,
 }
 
-/// The sum of one group, or its average rounded to a whole number.
+/// The sum of the profile values in one group of series, or their average rounded to a whole number. A group consists of the series with
+/// equal values of the query's `group_by` labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LabelGroupTotal {
     /// Values of the `group_by` labels, in the same order; `None` if the series lack the label.
@@ -82,7 +83,7 @@ pub trait TimeWindowTotalsReader: Send + Sync {
     }
 }
 
-/// Whether a client waits for the answer of a query.
+/// The scheduling priority of a query, which depends on whether a client is waiting for its result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryPriority {
     /// A client is waiting for the result.

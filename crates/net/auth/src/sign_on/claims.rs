@@ -42,7 +42,8 @@ pub(super) enum NoGroup {
     )]
     UnverifiedAddress { address: String },
     #[error(
-        "the provider names the group {sent}, but auth.tokens-file names it {listed}: if they are the same group, write group:{line} in that file"
+        "the user's group may be spelt in two ways: the provider names the group {sent}, but auth.tokens-file names it {listed}; \
+         if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },
     #[error(
@@ -142,7 +143,7 @@ impl Claims {
     }
 }
 
-/// Claims that describe the token and not the person, so that they cannot hold groups.
+/// Standard claims that describe the ID token itself and not the user. They never contain groups.
 const PROTOCOL_CLAIMS: [&str; 13] =
     ["iss", "aud", "azp", "exp", "iat", "nbf", "jti", "sid", "typ", "acr", "nonce", "at_hash", "auth_time"];
 

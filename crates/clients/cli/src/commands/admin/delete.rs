@@ -96,8 +96,8 @@ fn parse_status(text: &str) -> anyhow::Result<DeleteRequestStatus> {
     serde_json::from_str(text).context("cannot read the server's response")
 }
 
-/// Returns the server's explanation of which profiles a delete request could not remove. Servers of release 0.2.0 put this explanation only
-/// into the text field `kept` of the request's final report.
+/// Returns the server's explanation of which profiles a delete request could not remove, or `None` if it reports no such profiles. Servers
+/// of release 0.2.0 lack the field `remaining`, so the text `kept` in their final report is used instead.
 fn kept_profiles(status: &DeleteRequestStatus) -> Option<&str> {
     let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
     status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
@@ -109,7 +109,8 @@ fn explain_kept(status: &DeleteRequestStatus, target: &Target) -> Option<String>
     if let Some(DeleteRequestForHourlySums { selector, start, end }) =
         status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
     {
-        // The suggested command names its server and tenant, so that it cannot delete data elsewhere by accident.
+        // Include `--url` and `--tenant` in the suggested delete command, so that running it cannot delete another server's or tenant's
+        // data by accident.
         let from = start.to_string();
         let until = end.to_string();
         let flags = [

@@ -79,8 +79,8 @@ impl Tokens {
                 api.call(Method::DELETE, &["tokens", name], &[("tenants", tenants.as_deref())], None).await?
             }
             Some(Command::Create(create)) => {
-                // The parameter `keep` tells the server not to change the expiry of a token that already exists. It is sent only if
-                // `--from-file` is not given, because this command then reports an existing token as an error.
+                // Without `--from-file`, creating a token that already exists is an error, and must leave that token unchanged. The
+                // parameter `keep` tells the server not to update its expiry.
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
                 match answer["token"].as_str() {

@@ -33,8 +33,8 @@ const NODES_MAX: usize = 1 << 20;
 pub(super) struct StoredRuns<'a> {
     queries: QueryClient,
     folders: [&'a Path; 2],
-    /// The paths of the profile files of the old and of the new build, relative to each build's folder. When a file was pushed, its index
-    /// in this list was the value of the label `run`.
+    /// The paths of the profile files of the old and of the new build, relative to each build's folder. The file at index 3 of a list was
+    /// pushed with the label `run=3`.
     paths: [Vec<String>; 2],
     /// The files that are not profiles.
     skipped: Vec<SkippedBenchmark>,

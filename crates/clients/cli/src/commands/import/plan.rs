@@ -15,7 +15,8 @@ pub(super) struct Unit {
     pub(super) profile_type: String,
     /// The labels that do not start with `__`.
     labels: BTreeMap<String, String>,
-    /// The names of the labels that this series lacks, but that other series of the same profile type have.
+    /// The labels that other series of the same profile type have, but this one lacks. Its selector requires them to be empty, so that it
+    /// does not match those other series.
     absent: BTreeSet<String>,
 }
 

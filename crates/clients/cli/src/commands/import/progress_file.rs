@@ -66,8 +66,8 @@ impl ProgressFile {
                     .with_context(|| format!("the progress file --state {name} was not written by flamelake import"))?;
                 if known != *what {
                     bail!(
-                        "the progress file --state {name} belongs to another import ({known}): use the arguments of that import, or specify another file to store the \
-                         profiles a second time"
+                        "the progress file --state {name} belongs to another import ({known}): use the arguments of that import, or start a new import with \
+                         another --state file, which may store profiles a second time"
                     );
                 }
             }

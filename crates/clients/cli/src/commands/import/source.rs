@@ -113,13 +113,13 @@ impl Source {
         let request =
             CostReportRequest { step_ms: Some(step_ms), include: vec![OptionalReportPart::Series], ..request };
         let report = self.readings(&request).await?;
-        // Find the time steps that may have had a push. For a step without a push, the server repeats the previous value. So keep a step
-        // only if its value is 0 or differs from the previous value.
+        // Keep the time steps in which the process may have pushed. The server fills a step without a push by repeating the previous value,
+        // so a repeated value other than 0 is not a sign of a push.
         let before = std::iter::once(&None).chain(&report.series);
         let steps = report.timestamps.iter().zip(report.series.iter().zip(before));
         let idle = steps.filter(|(_, (value, before))| value.is_some() && (**value == Some(0.0) || value != before));
-        // The report's intervals include their start, but the import's time steps include their end. So the interval `[60 s, 120 s)`
-        // overlaps the steps that end at 60 s and at 120 s. Return both ends.
+        // Each interval of the report overlaps two time steps of the import, so return both. For example, the interval from 60 s to 120 s
+        // includes the instant 60 s, which the import counts in the preceding step.
         Ok(idle.flat_map(|(start, _)| [*start, start + step_ms]).collect())
     }
 
@@ -153,8 +153,8 @@ impl Source {
 
 /// Whether `server` has a profile of the series `unit` in the `step_ms` milliseconds that end at the time `at`.
 pub(super) async fn has_step(server: &Client, unit: &Unit, at: i64, step_ms: i64) -> anyhow::Result<bool> {
-    // The first point of a response also counts profiles at the very start of its interval, which belong to the previous time step. So
-    // request one extra point before `at`, which makes `at` the second point.
+    // Request two data points and check only the second, at `at`. The first point of a response is unreliable here, because it also counts
+    // profiles on the boundary with the previous time step.
     let points = points(server, &points_request(unit, [at - step_ms, at], step_ms)).await?;
     Ok(points.iter().any(|point| point.timestamp == at))
 }

@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use flamelake_api::google::v1::{Function, Location, Profile};
 
-/// The sample types of Go's heap profiles, and those of its mutex and block profiles. Each list comes with the number of its leading types
-/// that are cumulative. For a heap profile, these are `alloc_objects` and `alloc_space`.
+/// The sample types of Go's heap profiles (first entry) and of its mutex and block profiles (second entry). The number says how many of the
+/// types, counted from the start, are cumulative. For example, 2 covers `alloc_objects` and `alloc_space`.
 const SHAPES: [(&[&str], usize); 2] =
     [(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], 2), (&["contentions", "delay"], 2)];
 
@@ -105,7 +105,7 @@ pub(crate) fn is_difference(profile: &Profile) -> bool {
     profile.sample.iter().any(|sample| matches!(sample.value[..], [0, 0, _, held] if held > 0))
 }
 
-/// Returns the columns of a profile that are not cumulative, or `None` if it has none.
+/// Returns a copy of the profile with only its non-cumulative sample types, such as `inuse_space`. Returns `None` if it has no such types.
 pub(crate) fn states(profile: &Profile) -> Option<Profile> {
     let columns = cumulative_types(profile).len()..profile.sample_type.len();
     (!columns.is_empty()).then(|| keep_columns(profile, columns))

@@ -46,8 +46,8 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
     }
     let mut treatments = vec![None; files];
     let keys = Vec::from_iter(series.keys().map(|(labels, types, _)| (labels.clone(), *types)));
-    // Detect series whose files have different sampling rates. In such a series, the cumulative values of the first file of each rate are
-    // not stored. They are only subtracted from the next file.
+    // Check whether the sampling rate changed within a series. Files with different rates cannot be subtracted from each other. So the
+    // first file of each rate only serves as the baseline for the next, and its cumulative values are not stored.
     let has_other_rates = keys.chunk_by(PartialEq::eq).flat_map(|same| same.iter().map(|_| same.len() > 1));
     for (mut order, has_other_rates) in series.into_values().zip(has_other_rates) {
         order.sort_unstable();
@@ -85,9 +85,8 @@ fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
     if previous.iter().all(Option::is_none) {
         return Treatment::Whole;
     }
-    // This file's values do not continue those of any known process. So assume that the process of the preceding file has restarted, unless
-    // that process also has later files. In that case, this file comes from another process with an unknown start time, and only serves as
-    // a baseline.
+    // This file comes from a new process. If the process of the preceding file has no later files, assume that it restarted. Otherwise the
+    // two ran side by side. The new process then has an unknown start time, so this file only serves as a baseline.
     let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
     before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
 }

@@ -58,8 +58,8 @@ pub(super) async fn show(
     } else {
         show_range([report.from_ms, report.until_ms])
     };
-    // Allow one extra column in the sparkline. Time buckets start at multiples of their length. So a range that starts in the middle of a
-    // bucket overlaps one more bucket than its length suggests.
+    // Allow one extra column in the sparkline, because the range may not be aligned with the time buckets. For example, the 60 minutes from
+    // 10:00:30 overlap 61 one-minute buckets.
     let table = || series(&report, columns + 1, &head, &view.screen);
     view.show_report(queries, &request, &report, &series_rows(&report), table).await?;
     let is_absent = |label: &&String| !report.groups.iter().any(|group| group.labels.contains_key(*label));

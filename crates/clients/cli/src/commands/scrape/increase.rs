@@ -21,7 +21,8 @@ pub(super) struct Step {
 }
 
 impl History {
-    /// Resets the stored counters to 0, for an endpoint that resets its own counters after each request.
+    /// Sets the remembered counters to 0, so that nothing is subtracted from the next profile. This is for endpoints that already return
+    /// only the increase since the previous request.
     pub(super) fn reset_counters(&mut self) {
         self.0.iter_mut().for_each(|(counters, _)| counters.clear());
     }

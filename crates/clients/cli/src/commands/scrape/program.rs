@@ -173,8 +173,8 @@ impl<'a> Program<'a> {
         let address = self.endpoint.show("");
         let mut problems = self.problems.borrow_mut();
         match problem {
-            // Report the program as unreachable only if the previous fetch of this kind of profile did not fail in the same way. The flag
-            // `is_down` alone would not prevent repeated messages, because each successful fetch of another kind resets it.
+            // Print that the program is unreachable only once. `is_down` is not enough for that, because a successful fetch of any other
+            // kind of profile resets it. So also check the previous error of this kind.
             Some(problem @ FetchError::Down(_)) => {
                 self.down_ns.set(self.schedule.clock.unix_nanos());
                 let before = problems.insert(kind.display_name(), problem.clone());
