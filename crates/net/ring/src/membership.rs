@@ -308,7 +308,8 @@ impl Registrar {
         LivenessRecord { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
     }
 
-    /// Chooses this member's tokens. It takes into account the tokens of all members that are on the ring of one of its roles.
+    /// Chooses this member's positions on the hash ring (tokens). It takes into account the tokens of the other members that share a role
+    /// with it, because each role has its own ring.
     fn tokens(&self, own: &Registration, view: &View) -> Vec<u32> {
         let owning = |role: &&ClusterRole| role.uses_hash_ring();
         let roles: Vec<ClusterRole> = own.instance.roles.iter().filter(owning).copied().collect();

@@ -58,7 +58,8 @@ impl InMemoryMemberStore {
         Self::default()
     }
 
-    /// Injects an outage: all watches end, and all calls fail until `down` is reset.
+    /// Starts a simulated outage if `down` is true, and ends it otherwise. All open streams of changes (watches) end, and all calls fail
+    /// during the outage.
     pub fn simulate_outage(&self, down: bool) {
         self.edit(|keys| {
             keys.down = down;
@@ -66,7 +67,7 @@ impl InMemoryMemberStore {
         });
     }
 
-    /// Injects a fault: all watches end.
+    /// Injects a fault: ends all open streams of key changes (watches).
     pub fn end_all_watches(&self) {
         self.edit(|keys| keys.generation += 1);
     }

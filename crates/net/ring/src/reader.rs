@@ -42,7 +42,7 @@ impl Reader {
         loop {
             match self.begin().await {
                 Err(error @ MemberStoreError::Unavailable { .. }) => {
-                    warn!(%error, "the members of the cluster cannot be read yet; trying again");
+                    warn!(%error, "cannot read the member list from etcd at startup; retrying");
                 }
                 Ok(begun) => return Ok(begun),
                 Err(error) => return Err(error),
@@ -61,7 +61,8 @@ impl Reader {
                 error = self.follow(&mut view, &mut changes) => error,
             };
             self.shared.metrics.connected.set(0);
-            // A compaction in etcd is routine, so it is logged at level info.
+            // etcd routinely discards old revisions (a compaction), which can end the stream of changes. That cause is logged at level
+            // info, and any other as a warning.
             match &error {
                 MemberStoreError::Compacted { .. } => {
                     info!(%error, "restarting the watch of the member list after a compaction in etcd")

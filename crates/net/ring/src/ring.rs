@@ -224,8 +224,8 @@ impl RingHandle {
         Ok(ForgetMemberOutcome::RemovedWithItsLog)
     }
 
-    /// Removes a member whose log has been recovered. Returns `false` if the member has registered again or is alive, or if the ring has
-    /// changed. The caller should then check again.
+    /// Removes a dead member from the ring after another ingester has recovered its write-ahead log. Returns `false` if the member has
+    /// registered again or is alive, or if the ring has changed. The caller should then check again.
     #[boxed]
     pub async fn try_remove_recovered_member(&self, member: &ClusterMemberRecord) -> Result<bool, RingError> {
         let view = View::from(self.store.list().await?);
@@ -237,7 +237,8 @@ impl RingHandle {
     }
 }
 
-/// Writes the audit record of the operator's action, or reports a conflict if the transaction did not commit.
+/// Logs an audit record of an operator's request to remove a dead member, and returns `what`. Fails with a conflict instead if the
+/// request's transaction was not `committed`.
 fn audit_forget(
     committed: bool,
     member: &MemberId,

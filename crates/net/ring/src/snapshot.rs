@@ -47,7 +47,7 @@ struct RoleRing {
     ring: TokenRing,
 }
 
-/// The members of the cluster at one moment, and what each one owns.
+/// The members of the cluster at one moment. It also tells which member is responsible for a given service, block or tenant.
 #[derive(Clone, Debug, Default)]
 pub struct RingSnapshot {
     epoch: u64,

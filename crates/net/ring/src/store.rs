@@ -72,7 +72,7 @@ pub enum RevisionPrecondition {
     Member(MemberId, MemberStoreRevision),
     /// The revision of a member's liveness record.
     Alive(MemberId, MemberStoreRevision),
-    /// The revision of the key that holds the epoch.
+    /// The revision of the key that holds the version number of the member list (the epoch).
     Epoch(MemberStoreRevision),
 }
 
@@ -91,7 +91,7 @@ pub enum MemberStoreWrite {
     Forget(MemberId),
     /// Deletes the request to recover this member's write-ahead log.
     DropForget(MemberId),
-    /// Sets the epoch.
+    /// Sets the version number of the member list (the epoch).
     Epoch(u64),
     /// Sets the random id of the store's contents, by which processes notice that the store has lost its data.
     Origin(Ulid),

@@ -46,8 +46,8 @@ impl Codec {
     }
 }
 
-/// An output buffer for JSON that is optimised for one-byte writes. Most writes are a single quote or comma, and a plain vector would call
-/// `memcpy` for each of them.
+/// An output buffer for JSON that is optimised for one-byte writes. Most writes are just one byte, such as `"` or `,`, and a plain vector
+/// would call `memcpy` for each of them.
 struct JsonBuffer(Vec<u8>);
 
 impl std::io::Write for JsonBuffer {

@@ -313,7 +313,8 @@ pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
 }
 
 /// A gzip codec that also reads concatenated gzip streams. The reader of the `connectrpc` library stops after the first stream and silently
-/// loses the rest. Small responses get only gzip framing. The others are compressed by the library's codec, which reuses its state.
+/// loses the rest. Small responses are put into the gzip format without being compressed. Larger ones are compressed by the library's
+/// codec, which reuses its state.
 struct Gzip(GzipProvider);
 
 impl CompressionProvider for Gzip {

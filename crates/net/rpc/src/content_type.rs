@@ -25,7 +25,8 @@ pub(crate) struct ContentType {
 }
 
 impl ContentType {
-    /// Returns `None` if the request must get 415. The only accepted parameter is `charset=utf-8` on JSON types.
+    /// Parses the `Content-Type` header of an RPC request. Returns `None` if it is missing or unsupported, and the request must then get
+    /// status 415. The only accepted parameter is `charset=utf-8` on JSON types.
     pub(crate) fn parse(headers: &HeaderMap) -> Option<Self> {
         let text = headers.get(header::CONTENT_TYPE)?.to_str().ok()?;
         let (base, parameter) = text.split_once(';').map_or((text, None), |(base, rest)| (base, Some(rest.trim())));

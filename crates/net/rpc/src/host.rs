@@ -36,7 +36,7 @@ fn is_localhost(host: &str) -> bool {
     host == "localhost" || host.ends_with(".localhost")
 }
 
-/// Whether `host[:port]` names this machine in a way that works only from this machine.
+/// Whether `host[:port]` is a loopback name or address, such as `localhost` or `127.0.0.1`, which only a client on this machine can use.
 pub(crate) fn is_loopback(text: &str) -> bool {
     let (host, _) = split(text);
     // A connection to `0.0.0.0` or `::` also goes to the local machine.

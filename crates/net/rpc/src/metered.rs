@@ -9,8 +9,9 @@ use flamelake_model::StatusError;
 
 use crate::RequestMemoryAccount;
 
-/// The estimated bytes of memory that the protobuf decoder allocates for each key, length or number that it reads. It is an average over
-/// the elements of repeated fields. It allows for the fact that such an element needs at least two reads, and that lists grow by doubling.
+/// The estimated bytes of memory that the protobuf decoder allocates for each key, length or number that it reads. The estimate is an
+/// average for the elements of repeated fields. It assumes that an element takes at least two reads, and that its list doubles in capacity
+/// when it is full.
 pub(crate) const STEP_BYTES: usize = 64;
 /// Memory is reserved each time the protobuf decoder has advanced its input buffer this many times.
 const STEPS_PER_CHARGE: usize = 1024;

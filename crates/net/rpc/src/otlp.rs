@@ -16,9 +16,11 @@ use tonic_types::pb::Status;
 use crate::code;
 use crate::content_type::{ContentType, Protocol};
 
-/// A generous limit for reading an error body back. Error messages are already limited where they are created.
+/// Maximum size of an error response that this middleware reads in order to rewrite it. The limit is generous, because error messages are
+/// already shortened where they are created.
 const ERROR_BYTES_MAX: usize = 1 << 20;
-/// OTLP clients read at most 64 KiB of an error, and cannot decode a `Status` that is cut short.
+/// Maximum length of the message in an OTLP error response. OTLP clients read at most 64 KiB of an error, and cannot decode a `Status` that
+/// is cut short.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
 /// Phrases that identify an error about an oversized body. Connect has no error code for that case, so the message must be matched.

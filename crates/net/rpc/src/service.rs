@@ -85,7 +85,8 @@ async fn grpc(engine: Engine, otlp: bool, mut request: Request<Body>, canonical:
     response
 }
 
-/// Returns the code of an error that the engine produced without calling a handler.
+/// Reads the error code from the `grpc-status` header of a response. The `connectrpc` library reports an error there if it refuses a call
+/// without running the handler.
 fn grpc_status(headers: &HeaderMap) -> Option<ErrorCode> {
     crate::code::error_code_from_grpc_number(headers.get("grpc-status")?.to_str().ok()?.parse().ok()?)
 }

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 
 use crate::CompactorConfig;
 
-/// The pause between two checks of an idle tenant is a multiple of a base interval, called a step. The step is the configured interval, but
-/// at most this duration. Pauses grow to dozens of steps, so a long configured interval would otherwise cause pauses of weeks.
+/// Upper limit for the base interval at which a tenant's catalog is polled. The compactor waits up to dozens of base intervals before it
+/// polls an idle tenant again. Without this limit, a long configured interval would cause pauses of weeks.
 const POLL_STEP_MAX: Duration = Duration::from_secs(60);
 const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
 /// How many intervals the compactor waits before it checks a tenant again, after a check has found nothing to do. Each further check
@@ -35,11 +35,12 @@ const EXISTENCE_PAUSE: u32 = 4;
 pub(crate) struct CatalogSummary {
     pub(crate) version: u64,
     pub(crate) is_format_2: bool,
-    /// The total size of the live blocks.
+    /// The total size of the blocks that the catalog currently lists, in bytes.
     pub(crate) bytes: u64,
-    /// The XOR of the ids of the live blocks. Ids are random, so different sets of blocks have different digests.
+    /// The XOR of the ids of the blocks that the catalog currently lists. Ids are random, so different sets of blocks have different
+    /// digests.
     pub(crate) digest: u128,
-    /// The number of live blocks by merge level: level 0 (newly flushed), level 1, and level 2 or higher.
+    /// The number of blocks in the catalog by merge level: level 0 (newly flushed), level 1, and level 2 or higher.
     pub(crate) levels: [i64; 3],
     /// The smallest end time among the tenant's blocks, in Unix nanoseconds. The block with this end time is the first to pass the
     /// retention.
@@ -170,7 +171,7 @@ impl Agenda {
         self.get(tenant).facts
     }
 
-    /// The number of live blocks of all tenants, by merge level (0, 1, and 2 or higher).
+    /// The number of blocks in the catalogs of all tenants, by merge level (0, 1, and 2 or higher).
     pub(crate) fn levels(&self) -> [i64; 3] {
         let entries = self.entries.lock();
         let all_facts = entries.values().filter_map(|entry| entry.facts);
@@ -242,8 +243,8 @@ impl Agenda {
         self.change(tenant, |entry| entry.checkpointed = version);
     }
 
-    /// Whether the tenant had no expired block in its grace period at the last retention check. The grace period is the time for which an
-    /// expired block is still kept.
+    /// Whether the last retention check found that none of the tenant's blocks was waiting to be removed. An expired block waits for
+    /// `compactor.retention-grace` before it is removed.
     pub(crate) fn is_retention_idle(&self, tenant: &TenantId) -> bool {
         self.get(tenant).is_retention_idle
     }

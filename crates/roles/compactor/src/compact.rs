@@ -77,16 +77,18 @@ impl Compactor {
                 break;
             }
             // Wait for permission to merge first, and read the pending delete requests only afterwards. The wait can be long, and a delete
-            // request that arrives during it must not be missed. If a request arrives later, this merge has chosen the id of its result
-            // block by then. The delete can therefore wait for that block.
+            // request that arrives during it must not be missed.
+            //
+            // A request that arrives after the read is safe too. The id of the merged block contains the time at which it was chosen. From
+            // that time, the delete can tell that the block may hold deleted rows, and wait for it.
             let permits = self.permits_for(&state, &first.job).max(permits_min);
             let _permits = self.merge_permits.acquire_many(permits).await;
             if !self.may_merge(tenant) || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough {
                 break;
             }
             // Read the pending delete requests after the catalog state, not before. A request applies only to rows that were pushed before
-            // it, so older and newer blocks must not be merged. With this order, every request that is older than a block in `state` is
-            // seen.
+            // it, so blocks from before the request must not be merged with blocks from after it. If `state` has a block from after a
+            // request, this order guarantees that the request is seen.
             let Some(apart) = self.blocks_held_by_deletes(tenant, &state).await? else { break };
             let task = if apart.is_empty() {
                 Some(first)
@@ -259,7 +261,8 @@ impl Compactor {
                 info!(%tenant, block = %id, %why, "the merged block was discarded, because a concurrent commit changed its source blocks");
                 return Ok(false);
             }
-            // This outcome is not expected here. Only a commit that adds rows from a write-ahead log can get it, and merges never do that.
+            // `Rebuild` is not expected here. The catalog returns it only for a commit that adds rows from a write-ahead log, which a merge
+            // never does.
             CatalogCommitOutcome::Rebuild { .. } => return Ok(false),
         }
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
@@ -304,7 +307,7 @@ impl Compactor {
         Ok(())
     }
 
-    /// Returns the tenant's blocks that are excluded from merging. Blocks that are no longer live are dropped from the set.
+    /// Returns the tenant's blocks that are excluded from merging. Blocks that the catalog no longer lists are dropped from the set.
     pub(crate) fn excluded_blocks(&self, tenant: &TenantId, state: &CatalogState) -> BTreeSet<Ulid> {
         let mut all = self.excluded.lock();
         let Some(excluded) = all.get_mut(tenant) else { return BTreeSet::new() };

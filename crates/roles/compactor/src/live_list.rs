@@ -1,4 +1,5 @@
-//! Publishes a tenant's live blocks in a form that SQL engines can read (docs/design/shards.md#the-list-of-live-blocks).
+//! Publishes the blocks that a tenant's catalog currently lists (its live blocks) in a form that SQL engines can read
+//! (docs/design/shards.md#the-list-of-live-blocks).
 //!
 //! The list is a copy of one version of the catalog, so it never contains both a merged block and its sources. The servers do not read the
 //! list.
@@ -26,8 +27,8 @@ struct Line {
 }
 
 impl Compactor {
-    /// Writes the list of live blocks, unless this process has already written a list with the same blocks. After a failure, the next round
-    /// tries again.
+    /// Writes `live/blocks.json`, which lists the tenant's current blocks for SQL engines. Does nothing if this process has already written
+    /// a list with the same blocks. After a failure, the next round tries again.
     pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, facts: &CatalogSummary) {
         // Publish the block list only if the catalog has format version 2. With version 1, the cluster could still be rolled back to an
         // older release, which would let the list go stale.

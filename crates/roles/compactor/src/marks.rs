@@ -12,8 +12,9 @@ use tracing::{info, warn};
 use crate::Compactor;
 
 impl Compactor {
-    /// Closes the tenant's marks that no ingester will ever close. A catalog repair leaves a special mark that directs queries to all
-    /// ingesters. Returns `true` if that mark had to stay open, so that the next round must try again.
+    /// Removes the entries in the tenant's catalog that direct queries to an ingester (marks), if no ingester will ever remove them itself.
+    /// A catalog repair leaves a special mark that directs queries to all ingesters. Returns `true` if that mark had to stay, so that the
+    /// next round must try again.
     pub(crate) async fn close_stray_marks(
         &self,
         tenant: &TenantId,
@@ -43,8 +44,8 @@ impl Compactor {
         Ok(is_unfinished)
     }
 
-    /// Makes every ingester flush the tenant, and returns whether all succeeded. In doing so, each ingester recreates its mark if the
-    /// catalog has lost it.
+    /// Makes every ingester flush the tenant, and returns whether all succeeded. In doing so, each ingester recreates its mark (the catalog
+    /// entry that directs queries to it) if the catalog has lost it.
     async fn collect_marks(&self, tenant: &TenantId) -> bool {
         let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;

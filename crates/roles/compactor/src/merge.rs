@@ -45,11 +45,12 @@ use self::uploads::Uploads;
 use crate::error::MergeError;
 use crate::plan::MergeTask;
 
-/// The memory per buffered sample: its stack and value, once as read and once more while they are encoded.
+/// The bytes of memory that a merge needs per sample. The sample's stack id and value are held twice: once as read, and once while they are
+/// encoded.
 const SAMPLE_BYTES: u64 = 24;
 /// The memory per buffered sample that may have a span id and a trace id.
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
-/// The merge's memory limit for rows is divided by this number to get the limit for prefetched data. So 4 means a quarter.
+/// The limit for a merge's prefetched data is a quarter of its memory limit for rows. This constant is that divisor.
 const AHEAD_SHARE: u64 = 4;
 /// The merge's memory limit for rows is multiplied by this number to get the limit for the block writer's buffers. The writer buffers some
 /// data of a service until it has written all rows of that service.
@@ -186,8 +187,8 @@ pub(crate) struct MergeJob<'a> {
     pub(crate) kept: KeptRows<'a>,
 }
 
-/// Reads the source blocks and encodes the result blocks. A shard that gets no rows still has a block, without partitions. A time period
-/// without rows is joined to a neighbouring block.
+/// Reads the source blocks and encodes the result blocks. If the result is divided by service, every subset of services (shard) gets a
+/// block, even an empty one. If it is divided by time, a period without rows is added to a neighbouring block.
 pub(crate) fn merge<'a>(
     bucket: &'a Bucket,
     tenant: &'a TenantId,

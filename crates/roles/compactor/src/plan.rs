@@ -19,14 +19,14 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_sharded_merges;
 use crate::CompactorConfig;
 
-/// A merge's size limit is divided by this number to get the number of partitions that it may read. For example, 4 MiB would correspond
-/// to 4,096 partitions. A partition is the data of one service in one block. Partitions need a limit of their own, because even a tiny
-/// one keeps its metadata in memory during the whole merge.
+/// Derives the number of partitions that a merge may read from its size limit: one partition for each 1,024 bytes of that limit. A
+/// partition is the data of one service in one block. Partitions need a limit of their own, because even a tiny one keeps its metadata in
+/// memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
 /// A merge may always read at least this many partitions (the data of one service in one block), however small the memory budget is.
 const PARTITIONS_MIN: u64 = 1024;
-/// The size limit of a merge is divided by this number to get the size above which a day's merged block counts as large. After a large
-/// block has been written, it is not merged again for the duration of `compactor.first-window`.
+/// A day's merged block counts as large if it exceeds a sixteenth of the size limit of a merge. This constant is that divisor. After a
+/// large block has been written, it is not merged again for the duration of `compactor.first-window`.
 const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
@@ -177,7 +177,8 @@ fn groups(candidates: &[&BlockMeta], limits: &MergePlanLimits) -> Vec<Vec<Ulid>>
     let mut out: Vec<Vec<Ulid>> = Vec::new();
     let mut bytes = u64::MAX;
     let mut partitions = 0;
-    // Skip blocks that are too large to merge with any other. They would only separate their neighbours.
+    // Skip blocks that are too large to merge with any other. Such a block would end the current group, and so keep the smaller blocks
+    // before and after it from being merged.
     for block in candidates.iter().filter(|block| block.bytes < limits.bytes_max) {
         bytes = bytes.saturating_add(block.bytes);
         partitions += block.partition_count();

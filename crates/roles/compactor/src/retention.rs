@@ -1,7 +1,7 @@
 //! Removes blocks that have been past their tenant's retention for the grace period (docs/design/catalog.md#retention).
 //!
-//! Queries filter out expired rows themselves. So a block simply stays live during its grace period, and raising the retention needs no
-//! undo step.
+//! Queries filter out expired rows themselves. So a block simply stays in the catalog during its grace period, and raising the retention
+//! needs no undo step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

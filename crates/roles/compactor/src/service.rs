@@ -35,7 +35,7 @@ const READY_POLL: Duration = Duration::from_millis(100);
 pub struct CompactorDeps {
     /// The bucket that holds the blocks.
     pub bucket: Bucket,
-    /// The catalogs, which list each tenant's live blocks.
+    /// The catalogs, which list each tenant's current blocks.
     pub catalog: Arc<CatalogStore>,
     /// Decides which tenants this process works for.
     pub ownership: Arc<dyn TenantOwnership>,
@@ -203,8 +203,8 @@ impl Compactor {
 
     /// Removes one tenant's expired blocks and unused files, if that is due.
     ///
-    /// An expired block is first kept for a grace period. During that period, the tenant is checked in every round, because only time in
-    /// which the compactor checks may count towards it.
+    /// An expired block is first kept for a grace period. That period advances only while the compactor keeps checking the block, so a
+    /// tenant with such a block is checked in every round.
     async fn clean(&self, tenant: &TenantId, findings: &Mutex<CleanupTotals>) -> Result<(), CatalogError> {
         // Only the compactor that is responsible for the tenant cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {

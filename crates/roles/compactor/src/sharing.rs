@@ -12,8 +12,8 @@ use crate::plan::MergeTask;
 use crate::shared_tenants::TakeoverTimer;
 
 const FOLDER: &str = "shared-merges/";
-/// How many merge jobs a tenant's unmerged blocks must fill before other compactors help with them. This threshold applies only if the
-/// tenant's blocks are not divided by service into shards.
+/// Other compactors help with a tenant's merges once its unmerged blocks would fill this many merge jobs. A tenant whose blocks are divided
+/// by service into shards gets help however small its backlog is.
 const BACKLOG_JOBS: usize = 4;
 
 impl Compactor {

@@ -24,8 +24,8 @@ const POLL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
 const TRIES_BEFORE_SKIPPING: u32 = 3;
-/// `compactor.retention-size` is divided by this number to get a step in bytes. Each time one such step has been written, the stored size
-/// is measured again. One step is also kept free as a margin.
+/// The stored size is measured again each time a 64th of `compactor.retention-size` has been written. This constant is that divisor. The
+/// same amount is also kept free as a margin.
 const STEPS: u64 = 64;
 /// A merged block may hold at most a tenth of `compactor.retention-size`, because a block can only be destroyed as a whole. This constant
 /// is that divisor. The newest blocks, up to a tenth of the limit in total, are not destroyed unless they have expired.
@@ -33,7 +33,7 @@ const SLICES: u64 = 10;
 /// File systems allocate space in units of this size.
 const PAGE_BYTES: u64 = 4096;
 
-/// A live block, with the values that are needed to choose the oldest blocks.
+/// A block that may be destroyed to free space, with the values that are needed to choose the oldest blocks.
 #[derive(Clone, Debug)]
 struct Candidate {
     tenant: TenantId,

@@ -39,20 +39,20 @@ pub enum DiscardReason {
     DroppedBySamplingRules,
     /// Part of the body could not be used, and the rest is stored. The push succeeds.
     PartlyLeftOut,
-    /// Negative values were treated as 0. The push succeeds. If the profile has positive values too, only a message is recorded, and the
-    /// profile is not counted as discarded.
+    /// Negative values were treated as 0. The push succeeds. If the profile has positive values too, it is not counted as discarded, and
+    /// only a note is recorded for `/api/v1/discarded`.
     NegativeValues,
-    /// The profile declares cumulative values. The push succeeds and is stored as sent, so only a message is recorded.
+    /// The profile declares cumulative values. The push succeeds and is stored as sent, so only a note is recorded for `/api/v1/discarded`.
     Cumulative,
-    /// A source map was uploaded for a JavaScript file in the profile, but it changed no stack frame. The push succeeds, and only a message
-    /// is recorded.
+    /// A source map was uploaded for a JavaScript file in the profile, but it changed no stack frame. The push succeeds, and only a note is
+    /// recorded for `/api/v1/discarded`.
     SourceMapUnused,
     /// The tenant has too many active series.
     SeriesLimit,
     /// The tenant has too many active services.
     ServiceLimit,
     /// Labels that identify threads, such as `thread.id`, were left out, because the tenant is near its limit of series. The push succeeds,
-    /// and only a message is recorded.
+    /// and only a note is recorded for `/api/v1/discarded`.
     ThreadLabels,
     /// This process has reached `distributor.inflight-bytes-max`.
     InflightBytes,

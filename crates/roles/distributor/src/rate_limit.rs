@@ -24,8 +24,9 @@ pub(crate) struct RateLimiter {
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     tokens: f64,
-    /// The debt from an admitted request that was larger than the token bucket: the bytes by which it exceeded the bucket's size. Tokens
-    /// that would overflow the full bucket repay the debt. Until it is repaid, other requests that are larger than the bucket are refused.
+    /// The bytes that the tenant still owes for a request that was larger than the whole token bucket. For example, a 5 MiB request on a 4
+    /// MiB bucket leaves a debt of 1 MiB. New tokens repay the debt once the bucket is full again. Until it is repaid, other requests that
+    /// are larger than the bucket are refused.
     owed: f64,
     at: Duration,
 }

@@ -23,7 +23,8 @@ impl<'a> ServiceVersion<'a> {
         (found != Self::default()).then_some(found)
     }
 
-    /// Replaces the build id of each mapping (a loaded binary) with a JSON object that contains both the build id and the version.
+    /// Stores the location of the service's source code in a profile. The build id of each mapping (a loaded binary) is replaced with a
+    /// JSON object that contains both the build id and that location.
     pub(crate) fn write_into(self, frame: &mut ProfileFrame) {
         for at in 0..frame.mappings.len() {
             let json = self.json(frame.strings.get(frame.mappings[at].build_id));
@@ -31,7 +32,7 @@ impl<'a> ServiceVersion<'a> {
         }
     }
 
-    /// Formats the version and the build id as a JSON object. Empty fields are left out.
+    /// Formats the location of the source code and the build id as a JSON object. Empty fields are left out.
     fn json(self, build_id: &str) -> String {
         let fields = [
             ("repository", self.repository),

@@ -19,7 +19,8 @@ use crate::distributors::DistributorCount;
 const WINDOW_SECONDS: f64 = 60.0;
 /// Maximum number of services whose push rate is measured. Further services are not spread over several ingesters.
 const SERVICES_MAX: usize = 100_000;
-/// Minimum time between sweeps, which remove quiet services when the table is full.
+/// Minimum time between two passes that remove services with a low push rate. Such a pass runs when the number of tracked services is at
+/// its limit.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// A service moves to fewer ingesters only if the capacity of its current ingesters exceeds its push rate by this factor. The margin keeps
 /// the number of ingesters from oscillating.

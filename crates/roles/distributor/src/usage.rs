@@ -21,7 +21,8 @@ pub(crate) struct UsageRules {
 pub(crate) enum SamplingDecision {
     /// The profile is stored, because no sampling rule with a probability below 1 applies to it.
     Kept,
-    /// A sampling rule applies and keeps the profile. The value is its annotation `pyroscope.ingest.sampled`.
+    /// A sampling rule applies and keeps the profile. The string is the value of the annotation `pyroscope.ingest.sampled` that the profile
+    /// gets.
     Sampled(String),
     /// The profile's stacks are dropped, and only its total values are stored.
     Stripped,

@@ -46,7 +46,8 @@ struct Batch {
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
-    /// The write-ahead log to write to. It is chosen first, because `mark` must name this log.
+    /// The write-ahead log to write to. It is chosen first, because `mark`, the catalog entry that directs queries to this ingester, must
+    /// name this log.
     journal: Result<Arc<Journal>, IngesterError>,
     mark: Option<MarkGuard>,
     _reservation: Reservation,
@@ -149,7 +150,8 @@ enum FrameState {
     Retry(tokio::sync::watch::Receiver<Option<Outcome>>),
 }
 
-/// Looks the frame up among the recent profile ids, and adds it to the batch if it is new.
+/// Checks whether an encoded profile (a frame) is a retry, by looking up its id among the recent profile ids. Adds it to the batch if it is
+/// new.
 fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     let header = match ProfileFrame::peek_header(&frame.encoded) {
         Ok(header) => header,
@@ -197,7 +199,8 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
                 .map_err(IngesterError::from),
             Err(error) => Err(error),
         };
-        // The rows are now in memory, or the write has failed. So release the guard that kept the tenant's mark open during the write.
+        // The rows are now in memory, or the write has failed. So release the guard that kept the catalog entry which directs the tenant's
+        // queries to this ingester (its mark).
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

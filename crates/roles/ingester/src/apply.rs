@@ -18,7 +18,8 @@ use crate::head::Head;
 use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
 
-/// Adds durable log segments to the head. The write-ahead log calls it in the order of the segments' sequence numbers.
+/// Adds the rows of durable write-ahead log segments to the ingester's memory. The log calls it in the order of the segments' sequence
+/// numbers.
 #[derive(Debug)]
 pub(crate) struct HeadApplier {
     head: Arc<Head>,
@@ -31,7 +32,7 @@ pub(crate) struct HeadApplier {
     epochs: Mutex<Vec<AppliedEpoch>>,
 }
 
-/// Tracks how much of one of this process's own logs has been applied to the head.
+/// Tracks how much of one of this process's own write-ahead logs has been added to the rows in memory.
 #[derive(Clone, Debug)]
 pub(crate) struct AppliedEpoch {
     pub(crate) log: String,

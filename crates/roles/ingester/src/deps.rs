@@ -42,7 +42,7 @@ pub struct IngesterDeps {
     pub bucket: Bucket,
     /// The storage of write-ahead logs.
     pub logs: Arc<dyn LogStore>,
-    /// The catalogs, which list the live blocks and how much of each write-ahead log is stored in them.
+    /// The catalogs, which list each tenant's current blocks and how much of each write-ahead log is stored in them.
     pub catalog: Arc<CatalogStore>,
     /// Registers this ingester in the cluster again after another ingester has considered it dead and closed its write-ahead log.
     pub registrar: Arc<dyn RingRegistrar>,

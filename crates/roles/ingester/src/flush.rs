@@ -69,9 +69,9 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        // If the rows come from several write-ahead logs, another ingester may already have recovered one of those logs. Load the catalog
-        // by listing its files, to be sure to see that ingester's commit. A normal load stops at a missing commit, and would overlook later
-        // ones. The new block would then duplicate some recovered rows, and a catalog repair could not use it.
+        // If the rows come from several write-ahead logs, another ingester may already have written one of those logs into blocks. If its
+        // commit were overlooked, the new block would duplicate some of those rows, and a catalog repair could not use the block. So load
+        // the catalog by listing its files. A normal load reads the commits in order, and stops if one is missing.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
             shared.catalog.load_and_list_catalog_objects(tenant).await
@@ -82,8 +82,8 @@ async fn commit_blocks(
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair_after_lost_commits(tenant, evidence).await.map_err(catalog_error)?;
         }
-        // Some generations may be in blocks already. The cause can be an earlier commit whose response was lost, a recovery by another
-        // ingester, or a catalog repair.
+        // Drop the batches of rows (generations) that are in blocks already. The cause can be an earlier commit whose response was lost, a
+        // recovery by another ingester, or a catalog repair.
         generations.retain(|generation| generation.to > state.last_flushed_segment(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);

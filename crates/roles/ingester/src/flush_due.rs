@@ -107,7 +107,7 @@ fn mark_waiting(shared: &IngesterState, backlogs: &mut [Backlog], now: Duration)
     }
 }
 
-/// Removes from `backlogs` and returns the fewest tenants that together hold `excess` bytes of memory.
+/// Chooses the tenants to flush in order to free `excess` bytes of memory, largest first. Removes them from `backlogs` and returns them.
 fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantHead>> {
     if excess == 0 {
         return Vec::new();

@@ -269,8 +269,8 @@ impl TenantHead {
             state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !removed.is_empty() {
-            // A query that was planned before the last flush may need rows of this log that are no longer in memory. The record that would
-            // reveal this has just been removed, so refuse all such queries from now on.
+            // A query that was planned before the last flush may need rows of this log that are no longer in memory. The log's entry in
+            // `dropped`, which would reveal this, has just been removed. So refuse all such queries from now on.
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }
@@ -313,7 +313,8 @@ impl TenantHead {
         self.state.lock().symbols.values_mut().for_each(|live| live.is_retired = true);
     }
 
-    /// Whether any uncommitted row is in the given log segments. `segments` maps each log to the last segment that counts.
+    /// Whether the tenant has rows that are not in blocks yet in the oldest segments of a write-ahead log. `segments` maps each log to the
+    /// last segment to check.
     pub(crate) fn has_rows_in(&self, segments: &BTreeMap<String, u64>) -> bool {
         segments.iter().any(|(log, last)| self.first_uncovered_segment(log).is_some_and(|first| first <= *last))
     }

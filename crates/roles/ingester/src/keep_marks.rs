@@ -13,14 +13,15 @@ use crate::head::TenantHead;
 use crate::marks::{open_for_replayed, review};
 use crate::shared::IngesterState;
 
-/// Maximum number of tenants whose marks are read or written concurrently.
+/// Maximum number of tenants whose catalogs are read or written concurrently to update this ingester's marks, which direct queries to it.
 const CONCURRENT_TENANTS: usize = 64;
-/// How many times per `ingester.flush-interval` the ingester looks for tenants whose marks are due to be updated.
+/// How many times per `ingester.flush-interval` the ingester looks for tenants whose marks are due to be updated. A mark is a catalog entry
+/// that directs queries to an ingester.
 const TICKS_PER_INTERVAL: u32 = 15;
 const TICK_MIN: Duration = Duration::from_secs(1);
 
-/// Opens marks for all rows that were replayed from write-ahead logs. This must succeed before the ingester tells the cluster that queries
-/// can rely on its marks.
+/// Adds a mark (a catalog entry that directs queries to this ingester) for every tenant with rows that were replayed from write-ahead logs.
+/// This must succeed before the ingester tells the cluster that queries can rely on its marks.
 pub(crate) async fn open_marks_for_replayed_rows(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let open = |head: Arc<TenantHead>| async move { open_for_replayed(shared, &head).await };
     let outcomes: Vec<_> =
@@ -28,7 +29,8 @@ pub(crate) async fn open_marks_for_replayed_rows(shared: &Arc<IngesterState>) ->
     outcomes.into_iter().collect()
 }
 
-/// Periodically adds missing marks and closes unneeded ones, until the ingester stops.
+/// Periodically adds the missing catalog entries that direct queries to this ingester (marks), and removes unneeded ones, until the
+/// ingester stops.
 pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
     let tick = (shared.config.flush_interval / TICKS_PER_INTERVAL).max(TICK_MIN);
     let rounds = async {
@@ -50,14 +52,14 @@ pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
     shared.stopping.run_until_cancelled(rounds).await;
 }
 
-/// Updates one tenant's marks while the ingester runs. Fails if no write-ahead log is open, because the replay of the previous log may then
-/// be unfinished.
+/// Adds or removes, as needed, the entries in one tenant's catalog that direct queries to this ingester (marks). Fails if no write-ahead
+/// log is open, because the replay of the previous log may then be unfinished.
 pub(crate) async fn review_now(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     review(shared, head, || Ok(Some(shared.journal()?.log_name()))).await
 }
 
-/// Closes the marks of write-ahead logs that get no more rows. Call it after all rows have been committed. A failure is harmless, because
-/// the compactor closes leftover marks later.
+/// Removes the catalog entries that direct queries to this ingester (marks), once it accepts no more pushes. Call it after all rows have
+/// been committed. A failure is harmless, because the compactor removes leftover marks later.
 pub(crate) async fn close_all(shared: &Arc<IngesterState>) {
     let mut heads = shared.head.tenants();
     heads.retain(|head| head.mark.state.lock().review_at.is_some());

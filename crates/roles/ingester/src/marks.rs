@@ -17,7 +17,8 @@ use crate::error::IngesterError;
 use crate::head::TenantHead;
 use crate::shared::IngesterState;
 
-/// Keeps a tenant's mark open while a push is in progress. Drop this guard only when the rows are in memory, or the write has failed.
+/// While a push is in progress, prevents the removal of the catalog entry that directs the tenant's queries to this ingester (its mark).
+/// Drop this guard only when the rows are in memory, or the write has failed.
 #[derive(Debug)]
 pub(crate) struct MarkGuard(Arc<TenantHead>);
 
@@ -27,8 +28,8 @@ impl Drop for MarkGuard {
     }
 }
 
-/// Makes sure that the tenant's catalog has a mark for `log`. Returns a guard that keeps the mark open. Only the first push after an idle
-/// period needs a catalog commit.
+/// Makes sure that the tenant's catalog has a mark for `log`: an entry that directs queries to this ingester. Returns a guard that prevents
+/// the mark's removal. Only the first push after an idle period needs a catalog commit.
 pub(crate) async fn acquire(
     shared: &IngesterState,
     head: &Arc<TenantHead>,
@@ -62,8 +63,8 @@ pub(crate) async fn acquire(
     Ok(hold)
 }
 
-/// Opens the tenant's missing marks, and closes those that are no longer needed. `open_log` returns the write-ahead log to which pushes are
-/// written, or `None` if the ingester accepts no more pushes.
+/// Adds the missing catalog entries that direct the tenant's queries to this ingester (marks), and removes those that are no longer needed.
+/// `open_log` returns the write-ahead log to which pushes are written, or `None` if the ingester accepts no more pushes.
 pub(crate) async fn review(
     shared: &IngesterState,
     head: &TenantHead,
@@ -86,8 +87,8 @@ pub(crate) async fn review(
     Ok(())
 }
 
-/// Opens a mark for each replayed write-ahead log that has unflushed rows but no mark. The mark is missing if an earlier release wrote the
-/// rows, or if the catalog was lost.
+/// Adds a mark (a catalog entry that directs queries to this ingester) for each replayed write-ahead log that has unflushed rows but no
+/// mark. The mark is missing if an earlier release wrote the rows, or if the catalog was lost.
 pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     let logs = head.uncovered_logs();
     if logs.is_empty() {
@@ -128,9 +129,10 @@ fn is_of_another(log: &str, own_log: &str) -> bool {
     log.split('/').next() != own_log.split('/').next()
 }
 
-/// Returns the write-ahead logs that have unflushed rows of the tenant, or may soon get some. Each of them needs a mark.
+/// Returns the write-ahead logs that have unflushed rows of the tenant, or may soon get some. Each of them needs a mark: a catalog entry
+/// that directs queries to this ingester.
 ///
-/// Also forgets the current mark if the catalog has lost it, or if it is about to be closed. The next push then opens a new one.
+/// Also forgets the current mark if the catalog has lost it, or if it is about to be removed. The next push then adds a new one.
 fn needed_logs(
     shared: &IngesterState,
     head: &TenantHead,
@@ -148,7 +150,8 @@ fn needed_logs(
     needed
 }
 
-/// Creates a mark for each of the `logs` that has none in the catalog.
+/// Returns a new mark (a catalog entry that directs queries to a log's ingester) for each of the `logs` that lacks one. The caller must
+/// commit them.
 fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedLogMarker> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_unflushed_log_marker(log)).collect()

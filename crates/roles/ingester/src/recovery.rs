@@ -169,7 +169,8 @@ pub(crate) async fn replay(
 /// Reports the log as damaged if the rows before its first remaining segment are not in blocks. A segment is only ever deleted after its
 /// rows are in blocks.
 async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64) -> Result<(), IngesterError> {
-    // Segment 1 never contains rows.
+    // Segment 1 is always empty, because it only makes a new log visible in listings. So no rows are missing if the log starts at segment 1
+    // or 2.
     if first > 2 && !is_covered(shared, log, first - 1).await? && !restore_commits(shared, log, first - 1).await? {
         warn!(
             log,
@@ -184,8 +185,8 @@ async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64)
 /// Repairs the catalogs that have lost the commit of a block, when the log segments of that block are already deleted. Returns whether the
 /// catalogs' blocks contain the rows of segment `seq` afterwards.
 ///
-/// The regular check of the catalog does not repair this case if the log still has some later rows of the block. That check then assumes
-/// that the flush was merely interrupted and will be repeated.
+/// This covers a block whose first segments are deleted while its later ones still exist. The regular check of the catalog does not repair
+/// that case, because it takes the block for an interrupted flush that will be repeated.
 async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
@@ -487,8 +488,8 @@ pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Re
     Ok(false)
 }
 
-/// Permanently closes (seals) a write-ahead log, and returns its first remaining segment with rows. Returns 0 if damage comes first,
-/// because the damaged part may hold rows.
+/// Permanently closes (seals) a write-ahead log, and returns the number of its first remaining segment with rows, if any. Returns 0 if a
+/// damaged or missing segment comes before that one, because the lost part may hold rows.
 async fn first_segment_with_rows(epoch: &StoredLogReader) -> Result<Option<u64>, IngesterError> {
     epoch.seal_and_return_last_segment_number().await?;
     let mut segments = epoch.read_segments_after(0).await?;

@@ -36,7 +36,8 @@ const DAMAGED_LOGS_MAX: usize = 100;
 /// trees of call paths. These need about a fifth of the memory of the symbols from which they are built.
 const RESULTS_SHARE: u64 = 4;
 
-/// The shared state of one ingester. A separate instance holds the rows of a peer while its log is recovered or queried.
+/// The shared state of one ingester. While this ingester recovers or queries the write-ahead log of another ingester, a separate instance
+/// holds the rows of that log.
 #[derive(Debug)]
 pub(crate) struct IngesterState {
     pub(crate) config: IngesterConfig,
@@ -134,8 +135,8 @@ impl IngesterState {
     /// Returns the key by which a retried push of a profile is recognised.
     ///
     /// After a tenant is erased, a new tenant with the same name must be able to push the same profile again. So the key includes how often
-    /// this process has seen the tenant erased. The stored number that distinguishes such tenants cannot be used instead, because it is
-    /// still unknown while logs are replayed.
+    /// this process has seen the tenant erased. A stored number also tells such tenants apart, but it is still unknown while logs are
+    /// replayed.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.tenant_erasure_count(tenant), service_name, id)
     }
@@ -151,7 +152,7 @@ impl IngesterState {
         self.journal().ok().filter(|journal| journal.unflushed_bytes() > self.log_bytes_max / 2)
     }
 
-    /// Adds sealed logs, which are deleted once all their rows are in blocks.
+    /// Starts tracking write-ahead logs that were permanently closed, so that they are deleted once all their rows are in blocks.
     pub(crate) fn add_old_logs(&self, epochs: Vec<StoredLogReader>) {
         let mut known = self.old_logs.lock();
         for epoch in epochs {
@@ -227,7 +228,8 @@ impl IngesterState {
         self.head.open_tenant(tenant, state.version, &state.covered)
     }
 
-    /// Adopts the damaged logs found while recovering a peer, so that query results keep reporting them.
+    /// Takes over the list of damaged write-ahead logs from `of`, the state in which another ingester's logs were recovered. Query results
+    /// then keep reporting the damage.
     pub(crate) fn adopt_damaged_logs(&self, of: &Self) {
         let damaged = std::mem::take(&mut *of.damaged_logs.lock());
         self.damaged_logs.lock().extend(damaged.into_iter().take(DAMAGED_LOGS_MAX));

@@ -58,7 +58,7 @@ struct ReadProgress {
     last_complete_pass: u64,
     /// For each write-ahead log, the last segment that has been loaded into memory.
     read: BTreeMap<String, u64>,
-    /// Logs that already had a successor when they were read to the end. They cannot grow any more.
+    /// The write-ahead logs that were read to the end after their ingester had opened a newer log. They cannot grow any more.
     finished_logs: BTreeSet<String>,
     /// Whether reading stopped because the log does not fit into memory.
     is_too_large: bool,

@@ -23,8 +23,9 @@ const SEGMENTS_MAX: u64 = 30_000;
 /// The write-ahead log cannot be deleted while it holds rows whose flush is postponed. `log.bytes-max` is divided by this number to limit
 /// how much of the log is kept for that reason.
 const LOG_SHARE: u64 = 8;
-/// `ingester.head-bytes-max` is divided by this number to limit the memory of all rows whose flush is postponed. The result is an eighth.
-/// Another ingester can load twice as much when it answers queries in place of this one (`side_heads.rs`).
+/// The rows whose flush is postponed may use at most an eighth of `ingester.head-bytes-max` in total. This constant is that divisor. The
+/// limit lets another ingester load these rows if it must answer queries in place of this one. It has a quarter of its limit for that
+/// (`side_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::error::QuerierError;
 
-/// The tenants of a query. Queries with the same list of tenants share their turns and limits.
+/// The tenants of a query. Queries with the same list of tenants count as one tenant for fair queuing and for the concurrency limit.
 type Key = Vec<TenantId>;
 
 /// The queue that every query passes before it runs.

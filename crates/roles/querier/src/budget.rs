@@ -11,10 +11,10 @@ use crate::merge::run_blocking;
 /// The bytes of memory per node that are needed to truncate a call tree. They hold the node's total value and its index in the output. They
 /// also hold a second copy of the total, for finding the smallest total that is kept.
 const CUT_NODE_BYTES: usize = 20;
-/// The bytes per drawn node of a flame graph: its view, its bar, its name, and their JSON.
+/// The estimated bytes of memory for each node that a flame graph shows. This covers the node's data, its name, and the JSON of both.
 const DRAWN_NODE_BYTES: usize = 320;
-/// To reserve memory for a flame graph, the nodes that will be drawn are counted if the tree has at least this many nodes. For smaller
-/// trees, the request's `max_nodes` is a good enough estimate.
+/// The tree size, in nodes, from which the nodes to be drawn are counted before memory is reserved for a flame graph. For smaller trees,
+/// the request's `max_nodes` is a good enough estimate.
 const COUNTED_NODES_MIN: usize = 50_000;
 /// How many bytes of memory a response needs for each byte of its encoded pprof profile. This covers the decoded message with its 64-bit
 /// ids, and the same message as JSON.
@@ -81,7 +81,7 @@ pub(crate) async fn charge_profile_response(encoded: &[u8]) {
     hold_until_sent(MemoryReservation::reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
 }
 
-/// Keeps memory charged until the response has been sent, because the response is encoded after the query has ended.
+/// Keeps the memory reservation `charge` until the response has been sent, because the response is encoded after the query has ended.
 pub(crate) fn hold_until_sent(charge: MemoryReservation) {
     RequestMemoryAccount::current().hold_query_memory_until_response(charge);
 }

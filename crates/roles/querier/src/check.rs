@@ -54,7 +54,7 @@ pub(crate) struct SeriesInput {
     pub(crate) group_by: Vec<String>,
     /// The step in seconds.
     pub(crate) step: f64,
-    /// If true, each sum is divided by its number of profiles.
+    /// If true, each point is the average of the profiles in its step, instead of their sum.
     pub(crate) average: bool,
     pub(crate) filter: SampleFilterInput,
     pub(crate) limit: i64,

@@ -114,15 +114,15 @@ impl Querier {
                 )
                 .await?;
         }
-        // This query only helps to tell the user's own code from libraries. If it fails, for example for lack of memory, function names
-        // alone are used for that.
+        // The query below finds out which functions are the user's own code rather than libraries. If it fails, for example for lack of
+        // memory, the comparison decides that from the function names alone.
         if cost.is_some()
             && let Ok(own_code) = Box::pin(after.read_own_code()).await
         {
             table.set_application_functions(own_code);
         }
-        // Decide whether to read the baseline's earlier profiles too. When two versions of a service are compared, these show how much the
-        // cost varies with load alone. They are not needed if the caller states that both versions had the same load.
+        // Decide whether to read the baseline's earlier profiles too. When two versions of a service are compared, the earlier profiles
+        // show how much the cost varies with load alone. They are not needed if the caller states that both versions had the same load.
         let is_release =
             cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
         if let Some(first) = inputs[0].first().filter(|_| is_release) {

@@ -23,7 +23,7 @@ pub(super) trait DeleteObject: Serialize + DeserializeOwned {
     const NAME: &'static str;
 }
 
-/// Records that no live block contains a matching row any more.
+/// A progress record of a delete request. It states that the blocks in the catalog no longer contain any row that matches the request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Rewritten {
     pub(super) format: u32,
@@ -32,7 +32,8 @@ pub(super) struct Rewritten {
     /// The blocks that were stored in the bucket but not listed in the catalog when the last matching row was removed. They may still hold
     /// deleted rows, so the delete request is done only when their files are gone.
     pub(super) waiting: BTreeSet<Ulid>,
-    /// Whether the field `remaining` is valid. It is false in records from earlier releases, which did not have that field.
+    /// Whether the field `remaining`, which describes matching data that could not be deleted, is valid. It is false in records from
+    /// earlier releases, which did not have that field.
     #[serde(default)]
     pub(super) knows_remaining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -100,8 +101,8 @@ impl Rewritten {
         }
     }
 
-    /// Returns the live blocks that may still contain rows that the delete request should have removed. This happens if a catalog repair or
-    /// a restored backup has brought an old block back. Blocks that were merged from such a block are included.
+    /// Returns the blocks in the catalog that may still contain rows that the delete request should have removed. This happens if a catalog
+    /// repair or a restored backup has brought an old block back. Blocks that were merged from such a block are included.
     pub(super) fn suspects(&self, fence: &DeleteCutoff, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
@@ -140,7 +141,8 @@ impl DeleteFolder {
         Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::deletes_folder(tenant)), id }
     }
 
-    /// Lists all of a tenant's deletes that have a request object, with the names of their objects.
+    /// Lists a tenant's delete requests by id, each with the names of the files in its folder. Folders in which the request itself is not
+    /// stored are left out.
     pub(super) async fn list(
         bucket: &Bucket,
         tenant: &TenantId,

@@ -14,7 +14,7 @@ use crate::error::DeleteError;
 
 impl Compactor {
     /// Finishes a delete. Returns `true` once its final report (the receipt) is written, and `false` while old block files still await
-    /// removal. The live blocks of `state` must not contain matching rows.
+    /// removal. The blocks that the catalog `state` lists must not contain matching rows.
     pub(super) async fn purge(
         &self,
         tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! Rewrites the blocks that a delete applies to without the matching rows, until no live block contains a match.
+//! Removes the rows that match a delete request by rewriting their blocks, until no block in the catalog contains a match.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -135,8 +135,8 @@ impl Compactor {
         rewrite.remove_matches(folder, predicate).await
     }
 
-    /// Replaces a live block with a copy that lacks the matching rows, unless a concurrent commit has already removed the block. Returns
-    /// the newest catalog state.
+    /// Replaces a block in the catalog with a copy that lacks the matching rows, unless a concurrent commit has already removed the block.
+    /// Returns the newest catalog state.
     async fn rewrite_block(
         &self,
         tenant: &TenantId,
@@ -170,7 +170,7 @@ impl Compactor {
         Ok(Arc::clone(outcome.state()))
     }
 
-    /// The blocks that have files in the bucket but are not live.
+    /// Returns the blocks that have files in the bucket, but that the catalog `state` does not list as current.
     pub(super) async fn non_live_blocks(
         &self,
         tenant: &TenantId,

@@ -119,8 +119,8 @@ impl<'a> RowsMerger<'a> {
             };
             let from = TimestampNs(period.first_ns);
             let to = TimestampNs(period.last_ns);
-            // Request all columns, although only the stacks are needed. The block reader does not cache reads of all columns, which saves
-            // memory.
+            // Request all columns, although only the stacks are needed. A read of all columns bypasses the block reader's cache, so the
+            // data does not stay in memory afterwards.
             let ids = Vec::from_iter(wanted.keys().copied());
             let read = reader.read_sample_batches(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
             read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;

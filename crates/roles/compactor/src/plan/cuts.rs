@@ -125,8 +125,9 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &MergePlanLimi
     blocks.split(stays).flat_map(merges).collect()
 }
 
-/// Divides overlapping blocks at the same points in time. The rows between two such points fill about half the size limit of a merge. The
-/// distance between the points is a power of two in nanoseconds, so that the points of a later plan line up with them.
+/// Plans the tasks that divide overlapping blocks by time, so that the parts fit into a merge. All blocks are divided at the same points in
+/// time. The rows between two such points fill about half the size limit of a merge. The distance between the points is a power of two in
+/// nanoseconds, so that the points of a later plan line up with them.
 fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &MergePlanLimits) -> Vec<MergeTask> {
     if bytes_of(chain) <= limits.bytes_max {
         return Vec::new();

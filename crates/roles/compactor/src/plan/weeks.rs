@@ -34,8 +34,8 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &MergePlanLimits, now_n
                 && own.iter().map(|block| block.profile_count()).sum::<u64>() <= PROFILES_MAX
                 && groups(own, limits).len() == 1
     };
-    // Skip a week in which some blocks hold a large subset of the services, and others only a part of that subset. A merge reads only
-    // blocks with the same subset (shard). It could therefore miss the second copy of a retried push.
+    // Skip a week whose blocks divide the services in different ways, for example one block with all services and another with half of
+    // them. A merge reads only blocks with the same subset of services (shard). It could therefore miss the second copy of a retried push.
     weeks.retain(|week, shards| {
         let is_nested = shards.keys().any(|shard| shard.ancestors().any(|larger| shards.contains_key(&larger)));
         shards.retain(|_, own| fits(own));

@@ -67,7 +67,7 @@ pub(crate) enum NameInput {
 /// A request to search for functions by name, before validation.
 #[derive(Clone, Debug)]
 pub(crate) struct FunctionIndexInput {
-    /// Empty matches every profile type.
+    /// The profile type in which to search. If it is empty, all types are searched.
     pub(crate) profile_type: String,
     pub(crate) label_selector: String,
     pub(crate) start: i64,

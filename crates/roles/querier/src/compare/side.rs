@@ -48,8 +48,8 @@ pub(super) struct SideReader<'a> {
     pub(super) reading: Option<AggregatedProfileValue>,
     pub(super) notes: Vec<QueryResultCaveat>,
     selection: ResolvedSelection<'a>,
-    /// The total of the selected profiles, with each time range weighted by its seconds or by its number of profiles. Filters on samples
-    /// are not applied to it.
+    /// The total value of the selected profiles, before any filter drops samples. It is the denominator for the share that the filters
+    /// keep. Each time range adds its rate times its seconds, or its average times its number of profiles.
     value: f64,
     /// Whether only some samples of each profile are selected, by a stack filter or by a selector on span or trace ids.
     is_part: bool,
@@ -194,7 +194,7 @@ impl<'a> SideReader<'a> {
         };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
-        // Charge the full size of the trees, because the comparison table needs that memory to merge their call paths.
+        // Reserve memory for the full size of the trees, because the comparison table needs that much to merge their call paths.
         self.charge = charge;
         self.charge.resize_to_bytes(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
         if let Some(reading) = side.reading.as_mut().filter(|_| self.is_part && self.value > 0.0) {
@@ -248,7 +248,8 @@ impl<'a> SideReader<'a> {
         self.add_rows(table, row, &rows).await
     }
 
-    /// Adds a row for each of the processes with these fingerprints.
+    /// Reads the profiles of each process in `chosen`, and adds one row per process to the comparison table. A process is identified by a
+    /// hash (its fingerprint).
     pub(super) async fn read_processes(
         &mut self,
         table: ComparisonTable,
