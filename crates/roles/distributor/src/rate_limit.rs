@@ -29,6 +29,8 @@ struct Bucket {
     /// are larger than the bucket are refused.
     owed: f64,
     at: Duration,
+    /// The limit of the tenant's last request. It decides whether the bucket is idle when another tenant's request needs room.
+    rate: Rate,
 }
 
 /// The ingestion rate limit of a tenant.
@@ -45,7 +47,7 @@ impl Rate {
         let gained = now.saturating_sub(bucket.at).as_secs_f64() * self.bytes_per_second;
         let tokens = (bucket.tokens + gained).min(self.burst_bytes);
         let spilled = (bucket.tokens + gained - tokens).max(0.0);
-        Bucket { tokens, owed: (bucket.owed - spilled).max(0.0), at: now }
+        Bucket { tokens, owed: (bucket.owed - spilled).max(0.0), at: now, rate: self }
     }
 
     fn is_idle(self, bucket: Bucket) -> bool {
@@ -101,9 +103,9 @@ impl RateLimiter {
         let now = self.clock.monotonic();
         let mut buckets = self.buckets.lock();
         if buckets.len() >= TENANTS_MAX && !buckets.contains_key(tenant) {
-            buckets.retain(|_, bucket| !rate.is_idle(rate.refill(*bucket, now)));
+            buckets.retain(|_, bucket| !bucket.rate.is_idle(bucket.rate.refill(*bucket, now)));
         }
-        let bucket = buckets.entry(tenant.clone()).or_insert(Bucket { tokens: rate.burst_bytes, owed: 0.0, at: now });
+        let bucket = buckets.entry(tenant.clone()).or_insert(Bucket { tokens: rate.burst_bytes, owed: 0.0, at: now, rate });
         *bucket = rate.refill(*bucket, now);
         Some(work(bucket, rate))
     }
@@ -213,6 +215,19 @@ mod tests {
         clock.advance(Duration::from_secs(1));
         assert!(limiter.allow(&TenantId::parse("one-more").unwrap(), RATE, 1));
         assert_eq!(limiter.buckets.lock().len(), 1);
+    }
+
+    #[test]
+    fn a_tenant_with_a_high_limit_does_not_refill_the_buckets_of_others() {
+        let clock = FakeClock::default();
+        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCount::single());
+        for number in 0..TENANTS_MAX {
+            assert!(limiter.allow(&TenantId::parse(&number.to_string()).unwrap(), RATE, 2));
+        }
+        clock.advance(Duration::from_millis(1));
+        let high = Rate { bytes_per_second: 1e6, ..RATE };
+        assert!(limiter.allow(&TenantId::parse("one-more").unwrap(), high, 1));
+        assert!(!limiter.allow(&TenantId::parse("0").unwrap(), RATE, 2));
     }
 
     #[test]
