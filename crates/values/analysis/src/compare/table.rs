@@ -3,6 +3,8 @@
 
 mod function_trie;
 
+use std::borrow::Cow;
+
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::function_series::SelfOrTotalValue;
 use flamelake_model::top_k::{CallPathUnion, CallTreeSet};
@@ -114,10 +116,11 @@ impl ComparisonTable {
             let whole: f64 = shares.iter().map(|(_, value)| value).sum();
             Vec::from_iter(shares.into_iter().map(|(path, value)| (path, value / whole)))
         });
-        let (names, numbers) = number_functions(list_names(paths.paths(), &sums));
+        let stable_names = Vec::from_iter(paths.paths().names().map(stable_name));
+        let (names, numbers) = number_functions(list_names(paths.paths(), &stable_names, &sums));
         let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
-        let call_paths = CallPaths::from_values(usual_value_per_sample, paths.paths(), [&sums[0], &sums[1]]);
+        let call_paths = CallPaths::from_values(usual_value_per_sample, paths.paths(), &stable_names, [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
@@ -185,10 +188,11 @@ impl ComparisonTable {
         let wanted =
             Vec::from_iter(values.iter().copied().filter(|it| it.1 > 0 && node_of(it).is_some_and(&is_wanted)));
         let collector = self.call_paths.find(COLLECTOR).filter(|_| !self.numbers.contains_key(COLLECTOR));
-        let collects =
-            |it: &&(u32, i64)| collector.zip(node_of(it)).is_some_and(|(all, node)| contains(&all.paths, node));
         let mut sums = trie.add_up(&wanted);
-        sums[self.functions.len() - 1][TOTAL] = wanted.iter().filter(collects).map(|it| it.1 as f64).sum();
+        if let Some(collector) = collector {
+            let collects = |value: &&(u32, i64)| node_of(value).is_some_and(|node| contains(&collector.paths, node));
+            sums[self.functions.len() - 1][TOTAL] = wanted.iter().filter(collects).map(|it| it.1 as f64).sum();
+        }
         sums
     }
 
@@ -263,9 +267,22 @@ impl ComparisonTable {
     }
 }
 
-/// Lists the function names that occur in any stack with a value. Each name comes with a bit mask: 1 if it occurs in the baseline, plus 2
-/// if it occurs in the candidate.
-fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a str, u8)> {
+/// A function name as the profiles store it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct StoredName<'a> {
+    /// The name without the parts that differ between builds. Variants of one function have the same stable name.
+    stable: Cow<'a, str>,
+    /// A bit mask: 1 if the name occurs in the baseline, plus 2 if it occurs in the candidate.
+    sides: u8,
+    text: &'a str,
+}
+
+/// Lists the function names that occur in any stack with a value. `stable_names` has one entry for each name in `paths`.
+fn list_names<'a>(
+    paths: &'a Tree,
+    stable_names: &'a [Cow<'a, str>],
+    [before, after]: &[Vec<i64>; 2],
+) -> Vec<StoredName<'a>> {
     let mut of_nodes =
         Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
     let mut of_names = vec![0; paths.names().len()];
@@ -273,35 +290,37 @@ fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a 
         of_nodes[parent as usize] |= of_nodes[at];
         of_names[name as usize] |= of_nodes[at];
     }
-    paths.names().zip(of_names).filter(|(_, sides)| *sides != 0).collect()
+    let all = paths.names().zip(stable_names).zip(of_names);
+    let all = all.map(|((text, stable), sides)| StoredName { stable: Cow::Borrowed(stable), sides, text });
+    all.filter(|name| name.sides != 0).collect()
 }
 
 /// Numbers the functions. Returns the display name for each number, and a map from stored names to numbers.
 ///
 /// Stored names that differ only in a line number or an address get the same number. If the baseline or the candidate has several such
 /// names for one function, its display name omits the line number or address.
-fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
-    let mut all = Vec::from_iter(names.into_iter().map(|(name, sides)| (stable_name(name), sides, name)));
+fn number_functions(mut all: Vec<StoredName<'_>>) -> (Vec<String>, FunctionNumbers) {
     all.sort_unstable();
     // Distinguish functions of the same name by their source files, but only if all of them have a file. Otherwise they may be a single
     // function whose file is missing in some profiles.
-    for same in all.chunk_by_mut(|left, right| left.0 == right.0) {
+    for same in all.chunk_by_mut(|left, right| left.stable == right.stable).filter(|same| same.len() > 1) {
         let files = Vec::from_iter(
-            same.iter().map(|it| FrameName::parse(it.2).file.rsplit(['/', '\\']).next().unwrap_or_default()),
+            same.iter().map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default()),
         );
         if !files.contains(&"") {
-            same.iter_mut().zip(files).for_each(|(it, file)| it.0 = format!("{} ({file})", it.0).into());
+            same.iter_mut().zip(files).for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
             same.sort_unstable();
         }
     }
     let mut names = Vec::new();
     let mut numbers = FunctionNumbers::default();
-    for same in all.chunk_by(|left, right| left.0 == right.0) {
-        let is_shared = same.iter().fold(0, |sides, it| sides | it.1) == 0b11;
-        numbers.extend(same.iter().map(|(_, _, name)| ((*name).to_owned(), (names.len(), is_shared))));
+    numbers.reserve(all.len());
+    for same in all.chunk_by(|left, right| left.stable == right.stable) {
+        let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == 0b11;
+        numbers.extend(same.iter().map(|name| (name.text.to_owned(), (names.len(), is_shared))));
         names.push(match same {
-            [(_, _, name)] | [(_, 0b01, _), (_, 0b10, name)] => (*name).to_owned(),
-            _ => same[0].0.to_string(),
+            [name] | [StoredName { sides: 0b01, .. }, name @ StoredName { sides: 0b10, .. }] => name.text.to_owned(),
+            _ => same[0].stable.to_string(),
         });
     }
     (names, numbers)

@@ -4,6 +4,7 @@
 //! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference of
 //! two running sums.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::ops::Range;
 
@@ -130,12 +131,15 @@ impl CallPaths {
                 .for_each(|(at, (.., value))| values[*at as usize] = value);
             values
         });
-        Self::from_values(usual_sample, &paths, [&values[0], &values[1]])
+        let stable_names = Vec::from_iter(paths.names().map(stable_name));
+        Self::from_values(usual_sample, &paths, &stable_names, [&values[0], &values[1]])
     }
 
     /// Like [`Self::new`], for two trees that share the nodes of `paths`. Each slice of `values` has one value per
     /// node, beginning with the root.
-    pub(crate) fn from_values(usual_sample: f64, paths: &Tree, values: [&[i64]; 2]) -> Self {
+    ///
+    /// `stable` holds the [`stable_name`] of each name in `paths`.
+    pub(crate) fn from_values(usual_sample: f64, paths: &Tree, stable: &[Cow<'_, str>], values: [&[i64]; 2]) -> Self {
         // A path's weight is its share of the first tree plus its share of the second. Shares are fixed-point numbers, in which `ONE`
         // represents 100 %.
         const ONE: f64 = (1_u64 << 40) as f64;
@@ -143,11 +147,10 @@ impl CallPaths {
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
         let scales = sums.map(|sum| ONE / sum.max(sums[0].max(sums[1]).min(FEW_SAMPLES * sample)));
         let share = |id: u32| (0..2).map(|side| (values[side][id as usize].max(0) as f64 * scales[side]) as i64).sum();
-        let stable = Vec::from_iter(paths.names().map(stable_name));
         let mut union = Tree::new();
         // Names that differ only in details of the build, such as an address, are one function. Merging their paths is needed only if such
         // names exist.
-        let (paths, mut totals, stable) = if HashSet::from_iter(&stable).len() == stable.len() {
+        let (paths, mut totals, stable) = if HashSet::from_iter(stable).len() == stable.len() {
             (paths, Vec::from_iter((0..=paths.len() as u32).map(share)), Vec::from_iter(stable.iter().map(|it| &**it)))
         } else {
             let nodes =

@@ -82,18 +82,26 @@ fn remove_task_ids(name: &str) -> Option<String> {
         return Some(command.to_owned());
     }
     let mut kept = String::new();
+    // Most names have no id, so copy nothing before the first one is found.
+    let mut copied_end = 0;
     let mut rest = name;
-    while let Some(start) = rest.find(|char: char| char.is_ascii_digit()) {
+    while let Some(start) = rest.bytes().position(|byte| byte.is_ascii_digit()) {
         let (text, number) = rest.split_at(start);
         // A process or thread id can be hexadecimal, as in `0x7f3a`.
         let end = number.find(|char: char| !char.is_ascii_hexdigit() && char != 'x').unwrap_or(number.len());
-        let word = text.trim_end_matches(ID_SEPARATORS).to_ascii_lowercase();
-        let is_task_id = word.len() < text.len() && TASK_WORDS.iter().any(|task| word.ends_with(task));
-        kept.push_str(if is_task_id { text } else { &rest[..start + end] });
+        let word = text.trim_end_matches(ID_SEPARATORS);
         rest = &number[end..];
+        if word.len() < text.len() && ends_with_task_word(word) {
+            kept.push_str(&name[copied_end..name.len() - number.len()]);
+            copied_end = name.len() - rest.len();
+        }
     }
-    kept.push_str(rest);
-    (kept.len() < name.len()).then_some(kept)
+    (copied_end > 0).then(|| kept + &name[copied_end..])
+}
+
+fn ends_with_task_word(text: &str) -> bool {
+    let end = |word: &str| text.as_bytes().get(text.len().checked_sub(word.len())?..);
+    TASK_WORDS.iter().any(|word| end(word).is_some_and(|end| end.eq_ignore_ascii_case(word.as_bytes())))
 }
 
 /// Whether a stack frame stands for a process or a thread, and not for a function. Such a frame can have the name of a script, and so look

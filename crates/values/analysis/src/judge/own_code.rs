@@ -4,6 +4,8 @@
 //! separately from the name. The stack filter `own` of queries knows more: it also uses files, binaries and the tenant's corrections. So
 //! callers query for the functions that pass this filter. If that returns nothing, own code is guessed from names.
 
+use std::sync::OnceLock;
+
 use flamelake_model::package::{NO_PACKAGE, package_of};
 use foldhash::HashSet;
 
@@ -15,17 +17,15 @@ use super::names::{is_task_frame, stable_name};
 #[derive(Clone, Debug, Default)]
 pub struct ApplicationFunctions {
     names: HashSet<String>,
-    /// Whether `names` contains functions without a package. If so, the stack filter `own` must have recognised application code by its
-    /// source files. A name without a package that is not in `names` is then known to be a library.
-    has_bare_names: bool,
+    /// The result of [`Self::has_bare_names`], which parses all names and is seldom needed.
+    has_bare_names: OnceLock<bool>,
 }
 
 impl ApplicationFunctions {
     /// Creates the set from the names of the functions that pass the stack filter `own`.
     pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         let names = HashSet::from_iter(names.into_iter().map(|name| stable_name(name).into_owned()));
-        let has_bare_names = names.iter().any(|name| package_of(name) == NO_PACKAGE);
-        Self { names, has_bare_names }
+        Self { names, has_bare_names: OnceLock::new() }
     }
 
     pub(crate) fn contains(&self, function: &Function) -> bool {
@@ -38,6 +38,12 @@ impl ApplicationFunctions {
     /// Whether there is no way to tell if a function is application code or a library. That is the case for names without a package, as in
     /// folded stacks.
     pub(crate) fn is_unknown(&self, function: &Function) -> bool {
-        !self.has_bare_names && package_of(&function.name) == NO_PACKAGE
+        package_of(&function.name) == NO_PACKAGE && !self.has_bare_names()
+    }
+
+    /// Whether the set contains functions without a package. If so, the stack filter `own` must have recognised application code by its
+    /// source files. A name without a package that is not in the set is then known to be a library.
+    fn has_bare_names(&self) -> bool {
+        *self.has_bare_names.get_or_init(|| self.names.iter().any(|name| package_of(name) == NO_PACKAGE))
     }
 }

@@ -4,6 +4,7 @@
 mod columns;
 mod codec;
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 pub use self::codec::TrieId;
@@ -192,6 +193,19 @@ impl CallTrie {
     #[inline]
     pub fn name_id_of(&self, node: u32) -> u32 {
         self.node_names.get(node)
+    }
+
+    /// Walks up from `node` for as long as the parent's id is one less than the child's, and returns the node at which the walk ends. It
+    /// never returns an id below `first`.
+    #[inline]
+    pub(super) fn find_chain_start(&self, node: u32, first: u32) -> u32 {
+        self.parents.find_chain_start(node, first)
+    }
+
+    /// Calls `visit` with each of `nodes` and its name id.
+    #[inline]
+    pub(super) fn visit_names(&self, nodes: Range<u32>, visit: impl FnMut(u32, u32)) {
+        self.node_names.visit(nodes, visit);
     }
 
     /// The text of a name id.

@@ -34,12 +34,13 @@ impl<'a> FunctionSumCalculator<'a> {
         }
         let sums = &mut sums[..];
         let is_found = &mut is_found[..];
-        let recursive_calls = trie.recursive_calls();
+        // With a copy of its own, the compiler keeps the set's address in a register during the inner loop.
+        let recursive_calls = trie.recursive_calls().clone();
         // The totals of finished subtrees that have not been added to their parents yet, as `(parent, total)`. All these parents are
         // ancestors of the current node, so the list is sorted by parent id.
         let mut waiting: Vec<(u32, i64)> = Vec::new();
         let last = |list: &[(u32, i64)]| list.last().map_or(0, |(node, _)| *node);
-        while let mut node @ 1.. = last(values).max(last(&waiting)) {
+        while let node @ 1.. = last(values).max(last(&waiting)) {
             let mut total = 0_i64;
             while last(values) == node {
                 total = total.wrapping_add(values.split_off_last().map_or(0, |(_, value)| *value));
@@ -49,23 +50,20 @@ impl<'a> FunctionSumCalculator<'a> {
             while let Some((_, below)) = waiting.pop_if(|(parent, _)| *parent == node) {
                 total = total.wrapping_add(below);
             }
-            // Walk up towards the root. The running total changes only at a node that has its own self value, or that has another finished
-            // subtree in `waiting`. Find the next such node.
+            // The callers above this node have the same total, up to one that has a self value or another child. In preorder, such a chain
+            // of callers is a range of ids, so it is handled in one short loop.
             let next = last(values).max(last(&waiting));
-            loop {
+            let first = trie.find_chain_start(node, next + 1);
+            trie.visit_names(first..node + 1, |call, name| {
                 // A recursive call must not count again. Multiply by 0 instead of branching, because the CPU could not predict the branch.
-                let name = trie.name_id_of(node) as usize;
-                sums[name][1] = sums[name][1].wrapping_add(total * i64::from(!recursive_calls.contains(node)));
-                if !is_found[name] {
-                    is_found[name] = true;
-                    found.push(name as u32);
+                let sum = &mut sums[name as usize][1];
+                *sum = sum.wrapping_add(total * i64::from(!recursive_calls.contains(call)));
+                if !is_found[name as usize] {
+                    is_found[name as usize] = true;
+                    found.push(name);
                 }
-                let parent = trie.parent_of(node);
-                if parent + 1 != node || parent <= next {
-                    break waiting.push((parent, total));
-                }
-                node -= 1;
-            }
+            });
+            waiting.push((trie.parent_of(first), total));
         }
     }
 

@@ -61,6 +61,19 @@ impl NodeSet {
         before + (bits & ((1 << (node % 32)) - 1)).count_ones()
     }
 
+    /// Returns the largest id in the set that is at most `node`, but never less than `first`.
+    #[inline]
+    pub(super) fn previous_or(&self, mut node: u32, first: u32) -> u32 {
+        while node > first {
+            // The shift drops the bits of the larger ids.
+            match self.words[node as usize / 32].bits << (31 - node % 32) {
+                0 => node = (node & !31).saturating_sub(1),
+                bits => return first.max(node - bits.leading_zeros()),
+            }
+        }
+        first
+    }
+
     /// Returns the smallest id in the set that is at least `node`, but never more than `last`.
     #[inline]
     pub(super) fn next_or(&self, mut node: u32, last: u32) -> u32 {
@@ -92,6 +105,8 @@ mod tests {
             for node in 0..200 {
                 prop_assert_eq!(set.contains(node), model.contains(&node));
                 prop_assert_eq!(set.count_before(node) as usize, model.range(..node).count());
+                let previous = model.range(..=node).next_back();
+                prop_assert_eq!(set.previous_or(node, last), previous.map_or(last, |previous| last.max(*previous)));
                 prop_assert_eq!(set.next_or(node, last), model.range(node..).next().map_or(last, |next| last.min(*next)));
             }
         }

@@ -1,6 +1,8 @@
 //! Compact columns for the parent and the name of each node of a call trie. Their size matters, because the call tries of all services are
 //! cached and these columns take most of that memory.
 
+use std::ops::Range;
+
 use crate::top_k::node_set::NodeSet;
 
 /// If a call trie has at most this many names, each name id is stored in two bytes.
@@ -26,6 +28,11 @@ impl Parents {
     #[inline]
     pub(super) fn get(&self, node: u32) -> u32 {
         if self.jumps.contains(node) { self.of_jumps[self.jumps.count_before(node) as usize] } else { node - 1 }
+    }
+
+    #[inline]
+    pub(super) fn find_chain_start(&self, node: u32, first: u32) -> u32 {
+        self.jumps.previous_or(node, first)
     }
 
     /// Lists `(node, parent)` for each node whose parent is not the node directly before it. The root is left out.
@@ -58,6 +65,16 @@ impl NodeNames {
         match self {
             Self::Short(names) => names[node as usize].into(),
             Self::Long(names) => names[node as usize],
+        }
+    }
+
+    /// Calls `visit` with each node and its name id. Unlike a loop over [`Self::get`], it checks the width of the ids only once.
+    #[inline]
+    pub(super) fn visit(&self, nodes: Range<u32>, mut visit: impl FnMut(u32, u32)) {
+        let indexes = nodes.start as usize..nodes.end as usize;
+        match self {
+            Self::Short(names) => nodes.zip(&names[indexes]).for_each(|(node, name)| visit(node, (*name).into())),
+            Self::Long(names) => nodes.zip(&names[indexes]).for_each(|(node, name)| visit(node, *name)),
         }
     }
 
