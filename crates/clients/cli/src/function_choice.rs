@@ -5,7 +5,7 @@ use clap::Args;
 use flamelake_analysis::function_name::find_best_matching_names;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX, escape_regex};
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::SeriesArgs;
 use crate::exit::ErrorWithExitCode;
@@ -46,7 +46,7 @@ async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyho
     let request = CostReportRequest {
         include: vec![OptionalReportPart::Functions],
         regex: Some(format!("(?is).*{}.*", escape_regex(text))),
-        by: SelfOrTotalValue::Total,
+        by: SelfOrTotal::Total,
         limit: Some(TABLE_ROWS_MAX),
         ..queries.new_cost_report_request()
     };

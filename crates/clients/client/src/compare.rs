@@ -19,7 +19,7 @@ const TOO_OLD: &str = "the server runs an older release, which cannot compare co
 /// Compares the profiles that `baseline` selects with those that `candidate` selects. The request goes to the server of `candidate`.
 /// Returns the IDs of the compared profile types and the comparison, or `None` if neither selects any profiles.
 #[boxed]
-pub async fn compare_baseline_with_candidate_on_server(
+pub async fn compare_profile_selections(
     baseline: &QueryClient,
     candidate: &QueryClient,
     options: &ProfileComparisonOptions,

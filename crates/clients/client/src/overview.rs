@@ -71,7 +71,7 @@ impl Client {
 }
 
 /// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `profiles`.
-pub fn format_command_to_view_profiles(profiles: &ProfileQueryLink) -> String {
+pub fn format_cli_command(profiles: &ProfileQueryLink) -> String {
     let mut words = vec!["flamelake", if profiles.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&profiles.service, &profiles.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
     let [from, until] = [profiles.from_ms / 1000, (profiles.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
@@ -94,7 +94,7 @@ pub fn format_reason_for_empty_result(reason: &EmptyResultReason, escape: impl F
     let steps = reason
         .steps
         .iter()
-        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_command_to_view_profiles(&step.to))));
+        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_cli_command(&step.to))));
     escape(&reason.text) + &String::from_iter(steps)
 }
 
@@ -119,9 +119,6 @@ mod tests {
             until_ms: 2_500,
             ..ProfileQueryLink::default()
         };
-        assert_eq!(
-            format_command_to_view_profiles(&to),
-            r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#
-        );
+        assert_eq!(format_cli_command(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
     }
 }

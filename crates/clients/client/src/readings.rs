@@ -4,7 +4,7 @@
 use anyhow::anyhow;
 use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_config::mask_url_credentials;
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use flamelake_runtime::boxed;
 pub use flamelake_wire::parameters::OptionalReportPart;
 use flamelake_wire::parameters::{ProfileReportParameters, SampleFilterParameters, to_urlencoded_form};
@@ -35,7 +35,7 @@ pub struct CostReportRequest {
     /// Maximum number of groups and of functions.
     pub limit: Option<usize>,
     /// The cost by which functions are ranked.
-    pub by: SelfOrTotalValue,
+    pub by: SelfOrTotal,
     /// The parts that the report must contain.
     pub include: Vec<OptionalReportPart>,
     /// The exact names of the functions to list. If the report includes callers or callees, they are those of the first function.
@@ -72,7 +72,7 @@ impl CostReportRequest {
             include: self.include.iter().map(|part| part.name()).collect(),
             step: self.step_ms.map(|ms| format!("{ms}ms")).unwrap_or_default(),
             limit: self.limit.map(|limit| limit.min(TABLE_ROWS_MAX).to_string()).unwrap_or_default(),
-            by: if self.by == SelfOrTotalValue::Own { "self" } else { "total" }.to_owned(),
+            by: if self.by == SelfOrTotal::Own { "self" } else { "total" }.to_owned(),
             function: self.functions.clone(),
             regex: self.regex.clone().unwrap_or_default(),
             depth: self.depth.map(|depth| depth.to_string()).unwrap_or_default(),

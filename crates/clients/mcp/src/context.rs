@@ -19,7 +19,7 @@ const REPORTS_AT_ONCE: usize = 4;
 /// Settings of the MCP tools that depend on the queried server. They say how to link to its web UI, where time ranges start by default, and
 /// whether to mention gaps in the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct McpLinkAndRangeSettings {
+pub struct McpToolSettings {
     /// Address of the web UI, with a trailing slash.
     pub page: String,
     /// The tenant to put in links. The web UI sends it as `X-Scope-OrgID`.
@@ -30,7 +30,7 @@ pub struct McpLinkAndRangeSettings {
     pub is_continuous: bool,
 }
 
-impl Default for McpLinkAndRangeSettings {
+impl Default for McpToolSettings {
     fn default() -> Self {
         Self { page: "/".to_owned(), tenant: None, from: "now-1h", is_continuous: true }
     }
@@ -40,7 +40,7 @@ impl Default for McpLinkAndRangeSettings {
 pub(crate) struct Context {
     /// The API client. It records only the warnings of this tool call.
     pub(crate) client: Client,
-    pub(crate) site: McpLinkAndRangeSettings,
+    pub(crate) site: McpToolSettings,
     pub(crate) now_ms: i64,
 }
 

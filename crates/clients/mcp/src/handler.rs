@@ -15,7 +15,7 @@ use rmcp::service::RequestContext;
 use rmcp::{RoleServer, ServerHandler, ServiceExt as _};
 
 use crate::blocking::poll_blocking;
-use crate::context::{Context, McpLinkAndRangeSettings};
+use crate::context::{Context, McpToolSettings};
 use crate::error::ToolError;
 use crate::local::LocalRoutes;
 use crate::page::format_error;
@@ -27,7 +27,7 @@ pub(crate) enum Backend {
     /// The query routes of this process, called as the tenant of each MCP request.
     Local(Arc<LocalRoutes>),
     /// A remote server, called with the credentials of the user who started this process.
-    Remote(Client, McpLinkAndRangeSettings),
+    Remote(Client, McpToolSettings),
 }
 
 /// Handles MCP requests. It is cheap to clone and keeps no state between requests.
@@ -43,7 +43,7 @@ pub(crate) struct Handler {
 /// Fails if the assistant does not complete the protocol's handshake, or if its messages cannot be read.
 pub fn serve_mcp_on_stdio(
     client: Client,
-    settings: McpLinkAndRangeSettings,
+    settings: McpToolSettings,
     clock: SharedClock,
 ) -> BoxFuture<'static, std::io::Result<()>> {
     let handler = Handler::new(Backend::Remote(client, settings), clock);

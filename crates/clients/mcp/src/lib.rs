@@ -25,5 +25,5 @@ mod blocking;
 mod http;
 
 pub use self::http::build_mcp_routes;
-pub use context::McpLinkAndRangeSettings;
+pub use context::McpToolSettings;
 pub use handler::serve_mcp_on_stdio;

@@ -2,7 +2,7 @@
 
 use url::form_urlencoded::Serializer;
 
-use crate::context::McpLinkAndRangeSettings;
+use crate::context::McpToolSettings;
 use crate::profiles::Profiles;
 
 /// The query parameters of one view of the web UI.
@@ -38,7 +38,7 @@ impl Link {
     }
 
     /// Returns the complete URL.
-    pub(crate) fn to_url(&self, site: &McpLinkAndRangeSettings) -> String {
+    pub(crate) fn to_url(&self, site: &McpToolSettings) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&self.0);
         if let Some(tenant) = &site.tenant {
@@ -54,13 +54,13 @@ mod tests {
 
     #[test]
     fn addresses_hold_no_markup() {
-        let site = McpLinkAndRangeSettings {
+        let site = McpToolSettings {
             page: "http://a/b/".to_owned(),
             tenant: Some("t".to_owned()),
-            ..McpLinkAndRangeSettings::default()
+            ..McpToolSettings::default()
         };
         let link = Link::view("functions").with("find", "](x) `<b>` \n").with("type", "");
         assert_eq!(link.to_url(&site), "http://a/b/?view=functions&find=%5D%28x%29+%60%3Cb%3E%60+%0A&tenant=t");
-        assert_eq!(Link::view("explore").to_url(&McpLinkAndRangeSettings::default()), "/?");
+        assert_eq!(Link::view("explore").to_url(&McpToolSettings::default()), "/?");
     }
 }

@@ -8,7 +8,7 @@ use axum::Router;
 use flamelake_client::Client;
 use http::request::Parts;
 
-use crate::context::McpLinkAndRangeSettings;
+use crate::context::McpToolSettings;
 
 const TENANT_HEADER: &str = "x-scope-orgid";
 
@@ -39,7 +39,7 @@ impl LocalRoutes {
     }
 
     /// Derives the address of the web UI from the host name that the sender of the request used.
-    pub(crate) fn site(&self, parts: &Parts) -> McpLinkAndRangeSettings {
+    pub(crate) fn site(&self, parts: &Parts) -> McpToolSettings {
         let text = |name: &str| parts.headers.get(name)?.to_str().ok()?.split(',').next().map(str::trim);
         let host = text("x-forwarded-host").or_else(|| text("host"));
         let host = host.or_else(|| parts.uri.authority().map(http::uri::Authority::as_str)).unwrap_or_default();
@@ -50,10 +50,10 @@ impl LocalRoutes {
         let is_host =
             !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte));
         let origin = if is_host { format!("{scheme}://{host}") } else { String::new() };
-        McpLinkAndRangeSettings {
+        McpToolSettings {
             page: origin + &self.path,
             tenant: text(TENANT_HEADER).map(str::to_owned),
-            ..McpLinkAndRangeSettings::default()
+            ..McpToolSettings::default()
         }
     }
 }
@@ -64,7 +64,7 @@ mod tests {
 
     use super::*;
 
-    fn site(headers: &[(&'static str, &'static str)]) -> McpLinkAndRangeSettings {
+    fn site(headers: &[(&'static str, &'static str)]) -> McpToolSettings {
         let routes = LocalRoutes { queries: Router::new(), scheme: "http", path: "/profiles/".to_owned() };
         let request = headers.iter().fold(Request::builder(), |request, (name, value)| request.header(*name, *value));
         routes.site(&request.body(()).unwrap().into_parts().0)

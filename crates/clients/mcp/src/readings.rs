@@ -7,7 +7,7 @@ use flamelake_analysis::reading_text::{
 use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal};
 use serde_json::{Value, json};
 
-use crate::context::McpLinkAndRangeSettings;
+use crate::context::McpToolSettings;
 use crate::page::Page;
 use crate::quote::escape;
 use crate::times::show;
@@ -56,7 +56,7 @@ pub(crate) fn qualify_row(row: &mut Value, group: &AggregatedProfileValue, whole
 
 /// Adds the fields that every answer with costs contains. They state the units, whether values are rates, averages or sums, and which
 /// profiles were read. The server's notes are added too.
-pub(crate) fn write_facts(page: &mut Page, report: &AggregatedProfileReport, site: &McpLinkAndRangeSettings) {
+pub(crate) fn write_facts(page: &mut Page, report: &AggregatedProfileReport, site: &McpToolSettings) {
     let whole = &report.total;
     page.fact("unit", json!(escape(&report.unit)));
     page.fact("measure", json!(whole.measure));
@@ -73,7 +73,7 @@ pub(crate) fn write_facts(page: &mut Page, report: &AggregatedProfileReport, sit
 
 /// Adds the server's notes to the answer, except the one about omitted rows. The tools write that note themselves,
 /// naming their own arguments.
-pub(crate) fn write_notes(page: &mut Page, report: &AggregatedProfileReport, site: &McpLinkAndRangeSettings) {
+pub(crate) fn write_notes(page: &mut Page, report: &AggregatedProfileReport, site: &McpToolSettings) {
     let is_relevant = |kind: &str| match kind {
         "rows_left_out" => false,
         "partial_coverage" => site.is_continuous,

@@ -15,7 +15,7 @@ mod cost_over_time;
 use std::future::Future;
 
 use flamelake_config::find_most_similar;
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use rmcp::handler::server::tool::schema_for_input;
 use rmcp::model::{JsonObject, Tool, ToolAnnotations};
 use schemars::JsonSchema;
@@ -135,7 +135,7 @@ enum By {
     Total,
 }
 
-impl From<By> for SelfOrTotalValue {
+impl From<By> for SelfOrTotal {
     fn from(by: By) -> Self {
         match by {
             By::Own => Self::Own,

@@ -1,7 +1,7 @@
 //! Configuration from one YAML file and flags: typed, self-documenting keys, and per-tenant limits.
 //!
 //! Each crate declares its keys with [`section!`], and the binary combines the sections. This crate does not depend on roles or the network
-//! and starts no thread, so the caller must run [`TenantLimits::reload_and_report_if_changed`] periodically.
+//! and starts no thread, so the caller must run [`TenantLimits::reload_if_changed`] periodically.
 
 mod key;
 mod section;

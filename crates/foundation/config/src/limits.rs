@@ -167,13 +167,13 @@ fn list_labels(meanings: &[LabelMeaning]) -> Vec<String> {
 impl Limits {
     /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
     /// hourly sums.
-    pub fn age_when_profiles_are_summed_hourly(&self) -> Option<Duration> {
+    pub fn hourly_aggregation_age(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
 
     /// Refuses an `hourly-retention-period` that is shorter than `retention-period`. Such a value is usually a mistake, such as `13m` meant
     /// as months, and would make all hourly sums expire.
-    pub fn check_hourly_retention_is_not_shorter(&self, origin: &str) -> Result<(), crate::ConfigError> {
+    pub fn validate_hourly_retention(&self, origin: &str) -> Result<(), crate::ConfigError> {
         if self.hourly_retention_period.is_zero() || self.hourly_retention_period >= self.retention_period {
             return Ok(());
         }
@@ -190,7 +190,7 @@ impl Limits {
 
     /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
     pub fn longest_retention_period(&self) -> Duration {
-        self.age_when_profiles_are_summed_hourly().map_or(self.retention_period, |_| self.hourly_retention_period)
+        self.hourly_aggregation_age().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }
 

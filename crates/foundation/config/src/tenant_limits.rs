@@ -76,19 +76,19 @@ impl TenantLimits {
     /// Loads the overrides from `overrides_file`, if there is one, on top of `defaults`. An invalid file is an error, so that the server
     /// does not start with it.
     pub fn open(defaults: Limits, overrides_file: Option<PathBuf>) -> Result<Self, ConfigError> {
-        defaults.check_hourly_retention_is_not_shorter("the configuration")?;
+        defaults.validate_hourly_retention("the configuration")?;
         let limits = Self {
             defaults: Arc::new(defaults),
             file: overrides_file,
             state: RwLock::default(),
             lives: TenantLives::default(),
         };
-        limits.reload_and_report_if_changed()?;
+        limits.reload_if_changed()?;
         Ok(limits)
     }
 
     /// Reloads the file, and returns true if its content has changed. On an error, the last valid limits stay in use.
-    pub fn reload_and_report_if_changed(&self) -> Result<bool, ConfigError> {
+    pub fn reload_if_changed(&self) -> Result<bool, ConfigError> {
         let Some(path) = &self.file else { return Ok(false) };
         let text = read_text(path).map_err(|source| ConfigError::ReadFile { path: path.clone(), source })?;
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
@@ -150,7 +150,7 @@ impl TenantLimits {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let below = state.of_file.get(tenant).map_or(&self.defaults, |(limits, _)| limits);
         with_stored(below, values_by_limit_name)
-            .check_hourly_retention_is_not_shorter("the request")
+            .validate_hourly_retention("the request")
             .map_err(|error| error.to_string())
     }
 
@@ -274,7 +274,7 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits
     // Compare the two retention periods only if this tenant sets `hourly_retention_period` itself. It is valid for a tenant to raise only
     // `retention_period`, even above the default `hourly_retention_period`.
     if given.contains(&HOURLY_RETENTION) {
-        limits.check_hourly_retention_is_not_shorter(origin)?;
+        limits.validate_hourly_retention(origin)?;
     }
     Ok((Arc::new(limits), given))
 }

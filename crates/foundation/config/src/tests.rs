@@ -236,24 +236,24 @@ fn overrides_start_from_the_defaults_and_a_bad_file_keeps_the_last() {
     assert_eq!(*limits_of(&limits, "b"), defaults);
     assert_eq!(*limits_of(&limits, "a"), Limits { max_query_length: Duration::from_secs(172_800), ..defaults.clone() });
     assert_eq!(limits_of(&limits, "7").ingestion_rate_mb, 8.0);
-    assert!(!limits.reload_and_report_if_changed().unwrap(), "nothing changed");
+    assert!(!limits.reload_if_changed().unwrap(), "nothing changed");
 
     let indented: String = GROUPS.lines().map(|line| format!("    {line}\n")).collect();
     std::fs::write(&file, format!("overrides:\n  a:\n    max_query_length: 2d\n{indented}")).unwrap();
-    assert!(limits.reload_and_report_if_changed().unwrap());
+    assert!(limits.reload_if_changed().unwrap());
     assert_eq!(limits_of(&limits, "a").distributor_usage_groups.selectors_by_name().len(), 2);
 
     std::fs::write(&file, "overrides: {a: {max_query_lenght: 1d}}").unwrap();
-    let error = limits.reload_and_report_if_changed().unwrap_err().to_string();
+    let error = limits.reload_if_changed().unwrap_err().to_string();
     assert!(error.contains("did you mean") && error.contains("overrides of a"), "{error}");
     assert_eq!(limits_of(&limits, "a").max_query_length, Duration::from_secs(172_800));
-    assert!(limits.reload_and_report_if_changed().is_err(), "bad until it is good");
+    assert!(limits.reload_if_changed().is_err(), "bad until it is good");
 
     std::fs::write(&file, "overrides: {}").unwrap();
-    assert!(limits.reload_and_report_if_changed().unwrap());
+    assert!(limits.reload_if_changed().unwrap());
     assert_eq!(*limits_of(&limits, "a"), defaults);
     std::fs::remove_file(&file).unwrap();
-    assert!(limits.reload_and_report_if_changed().is_err());
+    assert!(limits.reload_if_changed().is_err());
 }
 
 /// Loads `text` as a runtime configuration file, and returns each tenant's retention in days.

@@ -163,7 +163,7 @@ impl ConfiguredValues {
     }
 
     /// Where the key was set, for error messages.
-    pub fn describe_where_key_was_set(&self, key: &str) -> String {
+    pub fn describe_key_origin(&self, key: &str) -> String {
         self.given.get(key).map_or_else(|| "the defaults".to_owned(), |given| given.origin.clone())
     }
 

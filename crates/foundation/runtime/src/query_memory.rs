@@ -120,7 +120,7 @@ impl QueryMemoryBudget {
     }
 
     /// Makes this the budget that [`run_within_memory_budget`] uses. Call it once, at startup.
-    pub fn install_for_whole_process(self: &Arc<Self>) {
+    pub fn install_as_global(self: &Arc<Self>) {
         PROCESS_BUDGET.get_or_init(|| Arc::clone(self));
     }
 

@@ -13,15 +13,15 @@ pub mod meter;
 
 pub use self::derived::{BlockAboutToLoseProfiles, DerivedDataStore};
 pub use self::ingester::{
-    AppendFrame, AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterMembershipSnapshot,
-    IngesterQuery, IngesterQueryApi, IngestersForDeletes, IngestersForPushes, IngestersForQueries,
-    LastLogPositionInBlocks, StandaloneIngester,
+    AppendFrame, AppendRequest, FlushedLogPosition, IngesterAdminApi, IngesterApi, IngesterAppendApi,
+    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForDeletes, IngestersForPushes,
+    IngestersForQueries, StandaloneIngester,
 };
 pub use self::member::ClusterMemberHandle;
 pub use self::own_code::OwnCodeRuleStore;
 pub use self::queries::{
-    IsTimeRangeEmptyQuery, LabelGroupTotal, ProfileQueryRunner, QueryPriority, StacktraceMerger, TimeWindowTotalsQuery,
-    TimeWindowTotalsReader,
+    LabelGroupTotal, ProfileQueryRunner, QueryPriority, StacktraceMerger, TimeRangeEmptinessQuery,
+    TimeWindowTotalsQuery, TimeWindowTotalsReader,
 };
 pub use self::source_maps::{SourceMapLookup, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};

@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
-use crate::{Right, TokenGrant};
+use crate::{AccessRight, TokenGrant};
 
 /// Minimum length at which a tenant name is checked for being a token. Clients sometimes send their token as the tenant name by mistake.
 /// The check hashes the name, so it is skipped for the short names of usual requests.
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Returns the words of a tenant header that are long enough to be a token that the client put there by mistake.
-pub fn list_possible_tokens_in_tenant_header(header: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn suspected_tokens_in_header(header: &[u8]) -> impl Iterator<Item = &[u8]> {
     let words = header.split(|byte| b"|: ".contains(byte));
     words.filter(|word| word.len() >= SECRET_BYTES_MIN)
 }
 
 /// The record of one request that carried a token or was refused. The admin API shows these records.
 #[derive(Debug)]
-pub struct TokenUseOrRefusalRecord<'a> {
+pub struct AccessAttempt<'a> {
     /// The name of the request's token. Empty if the name is unknown.
     pub token: &'a str,
     /// The hexadecimal SHA-256 of the request's token, or empty without a token. Unlike the name, the hash is unique.
@@ -63,12 +63,12 @@ pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     /// Returns the token with this hexadecimal SHA-256.
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the tenant's state, such as suspended or removed, allows a request that needs `right`.
-    fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
+    fn check_tenant(&self, tenant: &TenantId, right: AccessRight) -> Result<(), StatusError>;
     /// Returns a number that tells the current tenant with this name apart from earlier, removed tenants with the same name. Returns `None`
     /// if the tenant's data is being erased or has been erased, and the name has not been reused.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.
-    fn record_request(&self, record: TokenUseOrRefusalRecord<'_>);
+    fn record_request(&self, record: AccessAttempt<'_>);
 }
 
 /// Detects that a tenant was removed while a request was running. A new tenant may be created under the same name, and a slow request must

@@ -14,9 +14,9 @@ use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
-    Right, SignInSessionCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
-    TenantRemovalDetector, TenantScope, TokenCreatorKind, TokenGrant, TokenUseOrRefusalRecord, TokensFile,
-    VisibleTenants, credentials, hash_token, list_possible_tokens_in_tenant_header,
+    AccessAttempt, AccessRight, SignInSessionCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
+    TenantRemovalDetector, TenantScope, TokenCreatorKind, TokenGrant, TokensFile, VisibleTenants, credentials,
+    hash_token, suspected_tokens_in_header,
 };
 
 /// The credentials that a path requires.
@@ -27,7 +27,7 @@ pub enum RequiredAccess {
     /// Any valid token is sufficient, whatever its rights.
     AnyToken,
     /// The token must have this right.
-    Needs(Right),
+    Needs(AccessRight),
     /// The token must have the right `query` or `admin`. The request is allowed even for a suspended or removed tenant. This is for the
     /// paths that show a tenant's limits and usage.
     Account,
@@ -202,7 +202,7 @@ impl AccessGuard {
                 RequiredAccess::Open
                 | RequiredAccess::AnyToken
                 | RequiredAccess::Operator
-                | RequiredAccess::Needs(Right::Admin),
+                | RequiredAccess::Needs(AccessRight::Admin),
                 _,
             ) => Vec::new(),
             (RequiredAccess::TenantAdmin, _) => own_tenants.clone().unwrap_or_default(),
@@ -238,7 +238,7 @@ impl AccessGuard {
             let is_the_password = credentials::token(headers).is_ok_and(|password| password == word);
             is_in_file || is_of_operator || is_the_password
         };
-        list_possible_tokens_in_tenant_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
+        suspected_tokens_in_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
     }
 
     /// Refuses the request if the state of one of its tenants forbids it, for example because the tenant is suspended. Also records the use
@@ -260,13 +260,13 @@ impl AccessGuard {
         let tenant = if tenancy == TenancyMode::Single { "anonymous" } else { stated.unwrap_or_default() };
         let checked = match required {
             // A tenant header that cannot be parsed passes this check. The request's handler refuses it later.
-            RequiredAccess::Needs(right) if caller.is_some() && right != Right::Admin => {
+            RequiredAccess::Needs(right) if caller.is_some() && right != AccessRight::Admin => {
                 TenantId::parse_list(tenant).iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, right))
             }
             // A suspended tenant keeps its existing tokens, but may not create new ones.
             RequiredAccess::TenantAdmin => {
                 let own = caller.and_then(|caller| find_own_tenants(caller.token.as_ref()?, tenancy));
-                own.into_iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, Right::Admin))
+                own.into_iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, AccessRight::Admin))
             }
             _ => Ok(()),
         };
@@ -280,13 +280,7 @@ impl AccessGuard {
             let secret =
                 credentials::token(headers).ok().filter(|secret| !secret.starts_with(SESSION_PREFIX.as_bytes()));
             let sha256 = secret.map(|secret| hash_token(&secret)).unwrap_or_default();
-            gate.record_request(TokenUseOrRefusalRecord {
-                token,
-                sha256: &sha256,
-                address: port.address(),
-                tenant,
-                refusal,
-            });
+            gate.record_request(AccessAttempt { token, sha256: &sha256, address: port.address(), tenant, refusal });
         }
         checked.and(admitted)
     }
@@ -342,19 +336,19 @@ impl AccessGuard {
     ) -> Result<CallerIdentity, StatusError> {
         let with = |right| self.admit_with_right(tenancy, RequiredAccess::Needs(right), headers);
         match required {
-            RequiredAccess::Account => with(Right::Query).or_else(|error| {
-                with(Right::Admin)
+            RequiredAccess::Account => with(AccessRight::Query).or_else(|error| {
+                with(AccessRight::Admin)
                     .and_then(|caller| {
                         if tenancy == TenancyMode::Single { check_operator_scope(caller, tenancy) } else { Ok(caller) }
                     })
                     .map_err(|_| error)
             }),
-            RequiredAccess::Operator => check_operator_scope(with(Right::Admin)?, tenancy),
+            RequiredAccess::Operator => check_operator_scope(with(AccessRight::Admin)?, tenancy),
             // These admin paths affect the whole process. So the token must have the right `admin` for all tenants.
-            RequiredAccess::Needs(Right::Admin) if tenancy == TenancyMode::Multi => {
-                check_operator_scope(with(Right::Admin)?, tenancy)
+            RequiredAccess::Needs(AccessRight::Admin) if tenancy == TenancyMode::Multi => {
+                check_operator_scope(with(AccessRight::Admin)?, tenancy)
             }
-            RequiredAccess::TenantAdmin => with(Right::Admin),
+            RequiredAccess::TenantAdmin => with(AccessRight::Admin),
             _ => self.admit_with_right(tenancy, required, headers),
         }
     }
@@ -457,11 +451,11 @@ impl AccessGuard {
         match (&self.tokens, token) {
             _ if self.is_admin_port => VisibleTenants::All,
             (Some(_), Some(identity))
-                if identity.has(Right::Admin) && find_own_tenants(identity, tenancy).is_none() =>
+                if identity.has(AccessRight::Admin) && find_own_tenants(identity, tenancy).is_none() =>
             {
                 VisibleTenants::All
             }
-            (Some(_), Some(identity)) if identity.has(Right::Query) || identity.has(Right::Admin) => {
+            (Some(_), Some(identity)) if identity.has(AccessRight::Query) || identity.has(AccessRight::Admin) => {
                 VisibleTenants::Scope(identity.grant.tenants.clone())
             }
             (None, _) if self.check_operator(port).is_ok() => VisibleTenants::All,
@@ -491,11 +485,11 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: TenancyMode) -> Result<
 /// With multi-tenancy disabled, all data belongs to `anonymous`, so a request for data requires a token that allows that tenant.
 fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
-        RequiredAccess::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
+        RequiredAccess::Needs(AccessRight::Push | AccessRight::Query | AccessRight::WriteSettings) => true,
         // For `delete`, require the tenant `anonymous` only if the token's line names that right explicitly. In the older format of the
         // tokens file, `admin` implies `delete`, and such a token may delete whichever tenants its line lists.
-        RequiredAccess::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
-        RequiredAccess::Needs(Right::Admin)
+        RequiredAccess::Needs(AccessRight::Delete) => identity.grant.rights.has(AccessRight::Delete),
+        RequiredAccess::Needs(AccessRight::Admin)
         | RequiredAccess::AnyToken
         | RequiredAccess::Open
         | RequiredAccess::Account

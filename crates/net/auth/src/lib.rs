@@ -20,12 +20,12 @@ pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
 pub use credentials::{find_cookie, translate_datadog_credentials};
 pub use gate::{
-    StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind, TokenUseOrRefusalRecord,
-    list_possible_tokens_in_tenant_header,
+    AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind,
+    suspected_tokens_in_header,
 };
 pub use guard::{AccessGuard, AdmittedRequest, OperatorAccessPolicy, RequestRouteAndOrigin, RequiredAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};
-pub use rights::{Right, Rights, TenantScope, TokenGrant};
+pub use rights::{AccessRight, AccessRights, TenantScope, TokenGrant};
 pub use session::{SignInSessionCipher, SignedInUser};
 pub use sign_on::{CallbackParams, LoginParams, SignOn};
 pub use tenant::{RequestTenants, TENANT_HEADER, TenancyMode};

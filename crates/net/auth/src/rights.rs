@@ -6,7 +6,7 @@ use flamelake_model::TenantId;
 
 /// Something a token may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Right {
+pub enum AccessRight {
     /// Store profiles.
     Push,
     /// Query profiles.
@@ -19,7 +19,7 @@ pub enum Right {
     WriteSettings,
 }
 
-impl Right {
+impl AccessRight {
     const ALL: [Self; 5] = [Self::Push, Self::Query, Self::Admin, Self::Delete, Self::WriteSettings];
 
     /// The name of the right in the tokens file.
@@ -41,13 +41,13 @@ impl Right {
 
 /// A set of rights. It is displayed in the syntax of the tokens file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rights(u8);
+pub struct AccessRights(u8);
 
-impl Rights {
+impl AccessRights {
     /// Parses comma-separated names, such as `push,query`. The error is a message for the user.
     pub fn parse(text: &str) -> Result<Self, String> {
         text.split(',').try_fold(Self::default(), |Self(rights), name| {
-            let right = Right::ALL.into_iter().find(|right| right.name().eq_ignore_ascii_case(name));
+            let right = AccessRight::ALL.into_iter().find(|right| right.name().eq_ignore_ascii_case(name));
             let right = right
                 .ok_or_else(|| format!("right {name:?} is unknown: use push, query, admin, delete, write-settings"))?;
             Ok(Self(rights | 1 << right as u8))
@@ -55,14 +55,15 @@ impl Rights {
     }
 
     /// Whether the set contains `right`.
-    pub fn has(self, right: Right) -> bool {
+    pub fn has(self, right: AccessRight) -> bool {
         self.0 & (1 << right as u8) != 0
     }
 }
 
-impl fmt::Display for Rights {
+impl fmt::Display for AccessRights {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names: Vec<_> = Right::ALL.into_iter().filter(|right| self.has(*right)).map(Right::name).collect();
+        let names: Vec<_> =
+            AccessRight::ALL.into_iter().filter(|right| self.has(*right)).map(AccessRight::name).collect();
         f.write_str(&names.join(","))
     }
 }
@@ -120,7 +121,7 @@ pub struct TokenGrant {
     /// The tenants for which the token may act.
     pub tenants: TenantScope,
     /// What the token may do for those tenants.
-    pub rights: Rights,
+    pub rights: AccessRights,
 }
 
 impl TokenGrant {
@@ -135,6 +136,6 @@ impl TokenGrant {
             }
             _ => TenantScope::All,
         };
-        Self { tenants, rights: Rights(self.rights.0 | other.rights.0) }
+        Self { tenants, rights: AccessRights(self.rights.0 | other.rights.0) }
     }
 }

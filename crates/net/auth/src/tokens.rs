@@ -14,7 +14,7 @@ use flamelake_config::{Secret, read_text};
 use flamelake_model::{ErrorCode, HasErrorCode};
 use parking_lot::RwLock;
 
-use crate::{Right, Rights, SignedInUser, TenantScope, TokenGrant};
+use crate::{AccessRight, AccessRights, SignedInUser, TenantScope, TokenGrant};
 
 /// Larger files are refused without being read. This is enough for 100,000 tokens.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -90,11 +90,11 @@ pub(crate) struct Identity {
 impl Identity {
     /// Whether the identity has `right`. On a line in the older format of the tokens file, `query` also implies `write-settings`, and
     /// `admin` implies `delete`.
-    pub(crate) fn has(&self, right: Right) -> bool {
+    pub(crate) fn has(&self, right: AccessRight) -> bool {
         let implied_by = match right {
-            Right::WriteSettings => Right::Query,
-            Right::Delete => Right::Admin,
-            Right::Push | Right::Query | Right::Admin => right,
+            AccessRight::WriteSettings => AccessRight::Query,
+            AccessRight::Delete => AccessRight::Admin,
+            AccessRight::Push | AccessRight::Query | AccessRight::Admin => right,
         };
         self.grant.rights.has(right) || (!self.is_exact && self.grant.rights.has(implied_by))
     }
@@ -130,12 +130,12 @@ impl TokensFile {
     /// Reads the file at startup. Fails if it is invalid.
     pub fn open(path: &Path) -> Result<Self, TokensFileError> {
         let tokens = Self { path: path.to_owned(), state: RwLock::default() };
-        tokens.reload_and_report_if_changed()?;
+        tokens.reload_if_changed()?;
         Ok(tokens)
     }
 
     /// Reloads the file and returns whether it has changed. On an error, the last valid version stays in use.
-    pub fn reload_and_report_if_changed(&self) -> Result<bool, TokensFileError> {
+    pub fn reload_if_changed(&self) -> Result<bool, TokensFileError> {
         let read = |source| TokensFileError::Read { path: self.path.clone(), source };
         if std::fs::metadata(&self.path).map_err(read)?.len() > FILE_BYTES_MAX {
             return Err(TokensFileError::TooLarge { path: self.path.clone() });
@@ -208,7 +208,7 @@ impl TokensFile {
 
     /// Returns the identity of a signed-in user, with the combined rights and tenants of their groups. If some groups have the `needed`
     /// right, only those count. Otherwise, `delete` from a group for tenant A would also apply to tenant B of a read-only group.
-    pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<Right>) -> Option<Identity> {
+    pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<AccessRight>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
         let mut groups: Vec<&Identity> = user.groups.iter().filter_map(of_group).collect();
@@ -271,7 +271,7 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
         );
     };
     let identity = |is_exact, words: std::str::SplitAsciiWhitespace<'_>| {
-        let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: Rights::parse(rights)? };
+        let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
         Ok::<_, String>(Identity { grant, name: words.collect::<Vec<_>>().join(" ").into(), is_exact })
     };
     if let Some(group) = digits.strip_prefix(GROUP_PREFIX) {
@@ -345,7 +345,7 @@ mod tests {
             (grant.tenants.to_string().as_str(), grant.rights.to_string().as_str()),
             ("team-a,team-b", "push,query")
         );
-        assert!(grant.rights.has(Right::Push) && !grant.rights.has(Right::Admin));
+        assert!(grant.rights.has(AccessRight::Push) && !grant.rights.has(AccessRight::Admin));
         assert_eq!(grant.tenants.single_tenant(), None);
         assert_eq!(TenantScope::parse("a").unwrap().single_tenant(), Some(&TenantId::parse("a").unwrap()));
         assert!(TenantScope::parse("*").unwrap().allows(&TenantId::anonymous()));
@@ -359,11 +359,11 @@ mod tests {
         let tokens = TokensFile::open(file.path()).unwrap();
         for blank in ["", "\r\n"] {
             std::fs::write(file.path(), blank).unwrap();
-            assert!(matches!(tokens.reload_and_report_if_changed(), Err(TokensFileError::Empty { .. })));
+            assert!(matches!(tokens.reload_if_changed(), Err(TokensFileError::Empty { .. })));
             assert_eq!(tokens.token_and_group_count(), 1);
         }
         std::fs::write(file.path(), "# none\n").unwrap();
-        assert!(tokens.reload_and_report_if_changed().unwrap() && tokens.token_and_group_count() == 0);
+        assert!(tokens.reload_if_changed().unwrap() && tokens.token_and_group_count() == 0);
     }
 
     #[test]
@@ -379,12 +379,12 @@ mod tests {
                 tokens.identify_user(&SignedInUser { name: "ann".to_owned(), groups: groups(names) }, needed)?;
             Some(format!("{} {}", identity.grant.tenants, identity.grant.rights))
         };
-        assert_eq!(may(&["team a", "/b"], Some(Right::Query)).unwrap(), "a,b,c query,delete");
+        assert_eq!(may(&["team a", "/b"], Some(AccessRight::Query)).unwrap(), "a,b,c query,delete");
         // The user may delete only in the tenants b and c.
-        assert_eq!(may(&["team a", "/b"], Some(Right::Delete)).unwrap(), "b,c query,delete");
-        assert_eq!(may(&["team a", "ops"], Some(Right::Query)).unwrap(), "a query");
+        assert_eq!(may(&["team a", "/b"], Some(AccessRight::Delete)).unwrap(), "b,c query,delete");
+        assert_eq!(may(&["team a", "ops"], Some(AccessRight::Query)).unwrap(), "a query");
         assert_eq!(may(&["team a", "ops"], None).unwrap(), "* query,admin");
-        assert_eq!(may(&["team a"], Some(Right::Push)).unwrap(), "a query");
+        assert_eq!(may(&["team a"], Some(AccessRight::Push)).unwrap(), "a query");
         assert_eq!(may(&["x"], None), None);
     }
 
@@ -392,10 +392,16 @@ mod tests {
     fn older_lines_keep_what_their_rights_were() {
         let rights = |line: &str| {
             let grants = parse(line).unwrap();
-            let all = [Right::Push, Right::Query, Right::Admin, Right::Delete, Right::WriteSettings];
+            let all = [
+                AccessRight::Push,
+                AccessRight::Query,
+                AccessRight::Admin,
+                AccessRight::Delete,
+                AccessRight::WriteSettings,
+            ];
             all.into_iter()
                 .filter(|right| grants[&Holder::Token(hash(b"abc"))].has(*right))
-                .map(Right::name)
+                .map(AccessRight::name)
                 .collect::<Vec<_>>()
                 .join(",")
         };
@@ -431,20 +437,21 @@ mod tests {
         std::fs::write(&path, format!("{ABC} a push")).unwrap();
         let tokens = TokensFile::open(&path).unwrap();
         assert!(tokens.find(b"abc").is_some() && tokens.find(b"abd").is_none());
-        assert!(!tokens.reload_and_report_if_changed().unwrap());
+        assert!(!tokens.reload_if_changed().unwrap());
         std::fs::write(&path, "nonsense").unwrap();
         for _ in 0..2 {
-            assert!(tokens.reload_and_report_if_changed().is_err());
+            assert!(tokens.reload_if_changed().is_err());
             assert!(tokens.find(b"abc").is_some());
         }
         std::fs::write(&path, "# none").unwrap();
-        assert!(tokens.reload_and_report_if_changed().unwrap());
+        assert!(tokens.reload_if_changed().unwrap());
         assert!(tokens.find(b"abc").is_none());
     }
 
     #[test]
     fn what_is_drawn_is_taken() {
-        let grant = TokenGrant { tenants: TenantScope::parse("a,b").unwrap(), rights: Rights::parse("query").unwrap() };
+        let grant =
+            TokenGrant { tenants: TenantScope::parse("a,b").unwrap(), rights: AccessRights::parse("query").unwrap() };
         let drawn = generate_token(&grant, "grafana").unwrap();
         assert!(drawn.line.ends_with(" a,b query grafana") && !drawn.line.contains(drawn.token.expose()));
         assert_eq!(parse(&drawn.line).unwrap()[&Holder::Token(hash(drawn.token.expose().as_bytes()))].grant, grant);

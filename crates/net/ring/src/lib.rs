@@ -44,7 +44,7 @@ pub use etcd::{EtcdMemberStore, EtcdNameClaimRegistry, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
-    RING_TOKENS_PER_MEMBER_MAX, StatePublishedByMember,
+    PublishedMemberState, RING_TOKENS_PER_MEMBER_MAX,
 };
 pub use membership::{MemberIdentity, Membership};
 pub use memory::InMemoryMemberStore;

@@ -14,7 +14,7 @@ use ulid::Ulid;
 use crate::error::{MemberStoreError, RingError};
 use crate::member::{
     ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
-    StatePublishedByMember,
+    PublishedMemberState,
 };
 use crate::shared::{Shared, is_registered};
 use crate::store::{LeaseId, MemberStore, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition};
@@ -72,7 +72,7 @@ impl Membership {
         let own = Registration {
             instance,
             state,
-            announcement: StatePublishedByMember::default(),
+            announcement: PublishedMemberState::default(),
             read_only_since_ms: None,
             tokens: Vec::new(),
             lease: None,
@@ -115,14 +115,14 @@ impl Membership {
     /// Publishes values that change while this process runs, so that the other members can read them. An example is the newest catalog
     /// format that it has seen. The new announcement replaces the previous one.
     #[boxed]
-    pub async fn publish_announcement(&self, announcement: &StatePublishedByMember) -> Result<(), RingError> {
+    pub async fn publish_announcement(&self, announcement: &PublishedMemberState) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
     }
 
     /// Stops or resumes accepting pushes. Returns the Unix time in milliseconds at which this member became read-only, or `None` if it
     /// accepts pushes. A repeated call does not change that time.
     #[boxed]
-    pub async fn set_read_only_and_get_start_ms(&self, read_only: bool) -> Result<Option<i64>, RingError> {
+    pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let now = self.registrar.now_ms();
         self.registrar
             .update(|own| {
@@ -168,7 +168,7 @@ struct Registrar {
 struct Registration {
     instance: MemberIdentity,
     state: MemberLifecycleState,
-    announcement: StatePublishedByMember,
+    announcement: PublishedMemberState,
     read_only_since_ms: Option<i64>,
     tokens: Vec<u32>,
     lease: Option<LeaseId>,

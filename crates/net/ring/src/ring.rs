@@ -227,7 +227,7 @@ impl RingHandle {
     /// Removes a dead member from the ring after another ingester has recovered its write-ahead log. Returns `false` if the member has
     /// registered again or is alive, or if the ring has changed. The caller should then check again.
     #[boxed]
-    pub async fn try_remove_recovered_member(&self, member: &ClusterMemberRecord) -> Result<bool, RingError> {
+    pub async fn try_remove_after_log_recovery(&self, member: &ClusterMemberRecord) -> Result<bool, RingError> {
         let view = View::from(self.store.list().await?);
         let same = view.members.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation);
         if !same || view.is_healthy(member) {

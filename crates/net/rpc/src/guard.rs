@@ -57,12 +57,12 @@ impl RequestRouteAndOrigin for RoutedRequest<'_> {
 
 /// The name and address of a caller of the admin API, for audit records. It is stored in the request's extensions.
 #[derive(Clone, Debug)]
-pub struct AdminCallerNameAndAddress(pub String);
+pub struct AdminCaller(pub String);
 
 /// The tenants whose access tokens the caller may manage. `None` for an operator, who is not restricted. The value is stored in the
 /// request's extensions.
 #[derive(Clone, Debug)]
-pub struct TenantsManageableByCaller(pub Option<Vec<TenantId>>);
+pub struct ManageableTenants(pub Option<Vec<TenantId>>);
 
 /// Checks the credentials and permissions of a request, and refuses it if they are insufficient. Otherwise passes it to `next`, with the
 /// tenant header that `guard` chose.
@@ -93,9 +93,9 @@ pub(crate) async fn check(
     request.extensions_mut().insert(visible_tenants);
     if matches!(access, RequiredAccess::Operator | RequiredAccess::TenantAdmin) {
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
-        let actor = AdminCallerNameAndAddress(format!("{name} at {}", RoutedRequest(&request).address()));
+        let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
         request.extensions_mut().insert(actor);
-        request.extensions_mut().insert(TenantsManageableByCaller(own_tenants));
+        request.extensions_mut().insert(ManageableTenants(own_tenants));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // If an access token is valid for several tenants, the request itself must name the tenant. If it names none, a handler that needs a

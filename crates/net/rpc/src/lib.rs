@@ -44,7 +44,7 @@ pub use caller::CallerAddress;
 pub use config::ServerConfig;
 pub use context::{RequestContext, ResponseWithHeaders};
 pub use flamelake_auth::{RequestTenants, TENANT_HEADER, TenancyMode};
-pub use guard::{AdminCallerNameAndAddress, TenantsManageableByCaller};
+pub use guard::{AdminCaller, ManageableTenants};
 pub use health::ServiceHealth;
 pub use host::AllowedHosts;
 pub use http_error::HttpError;

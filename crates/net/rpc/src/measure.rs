@@ -36,8 +36,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
 
     let response = next(request.map(|body| Body::new(CountedBody::new(body, received)))).instrument(span.clone()).await;
-    let response = match share.as_ref().map(|share| (share.memory().error_if_reservation_was_refused(), share.fault()))
-    {
+    let response = match share.as_ref().map(|share| (share.memory().refusal_error(), share.fault())) {
         Some((Some(error), _)) => replace_with_memory_error(&error, response),
         Some((None, Some(fault))) => replace_with_client_error(fault, response),
         Some((None, None)) | None => response,

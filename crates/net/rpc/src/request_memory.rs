@@ -142,7 +142,7 @@ impl RequestMemoryAccount {
     }
 
     /// Keeps `charge`, a reservation in the separate memory budget for queries, until the request is answered.
-    pub fn hold_query_memory_until_response(&self, charge: MemoryReservation) {
+    pub fn hold_query_memory(&self, charge: MemoryReservation) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(charge);
         }
@@ -165,7 +165,7 @@ impl RequestMemoryAccount {
     }
 
     /// Why the request was refused memory, if it was.
-    pub fn error_if_reservation_was_refused(&self) -> Option<StatusError> {
+    pub fn refusal_error(&self) -> Option<StatusError> {
         Some(self.0.as_ref()?.refusal.get()?.status())
     }
 }
@@ -223,11 +223,7 @@ pub(crate) mod tests {
         assert_eq!(second.reserve_bytes(60).unwrap_err().code, ErrorCode::Unavailable);
         assert_eq!(second.reserve_bytes(101).unwrap_err().code, ErrorCode::ResourceExhausted);
         assert_eq!(pool.used(), 60, "what is refused is not held");
-        assert_eq!(
-            second.error_if_reservation_was_refused().map(|error| error.code),
-            Some(ErrorCode::Unavailable),
-            "the first"
-        );
+        assert_eq!(second.refusal_error().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
         first.release_bytes(10);
         assert_eq!(pool.used(), 50);
         first.release_bytes(1000);

@@ -17,7 +17,7 @@ use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDe
 use flamelake_config::Limits;
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry};
+use flamelake_object_storage::{Bucket, BucketDependencies};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
@@ -95,8 +95,7 @@ fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut 
 }
 
 fn bucket(folder: &Path) -> Bucket {
-    Bucket::open_filesystem(folder, "", BucketClockAndMetricsRegistry::default())
-        .expect("the temporary folder is usable")
+    Bucket::open_filesystem(folder, "", BucketDependencies::default()).expect("the temporary folder is usable")
 }
 
 fn catalog(bucket: &Bucket) -> Arc<CatalogStore> {

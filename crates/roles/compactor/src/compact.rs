@@ -45,7 +45,7 @@ impl Compactor {
     ///
     /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
     #[boxed]
-    pub async fn compact_tenant_and_count_merges(&self, tenant: &TenantId) -> Result<usize, MergeError> {
+    pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
         Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
     }
 
@@ -62,7 +62,7 @@ impl Compactor {
             && self.deps.bucket.free_disk_space_level() == FreeSpaceLevel::Enough
         {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
-            let state = self.deps.catalog.load_without_periodic_object_listing(tenant).await?;
+            let state = self.deps.catalog.load_without_loss_check(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
@@ -103,7 +103,7 @@ impl Compactor {
                 permits_min = SMALL_MERGES;
                 continue;
             }
-            match self.try_commit_merge_task(tenant, &state, &task).await {
+            match self.try_run_merge_task(tenant, &state, &task).await {
                 Ok(true) => {
                     turn.merges += 1;
                     lost = 0;
@@ -207,13 +207,13 @@ impl Compactor {
         state: &CatalogState,
         job: &BlocksToMerge,
     ) -> Result<bool, MergeError> {
-        self.try_commit_merge_task(tenant, state, &MergeTask::from(job.clone())).await
+        self.try_run_merge_task(tenant, state, &MergeTask::from(job.clone())).await
     }
 
     /// Runs a merge whose rows may be divided among several result blocks, by shard (a subset of the tenant's services) or by time. A
     /// single commit adds all results. Returns `false` if another commit has already removed one of the source blocks.
     #[boxed]
-    pub async fn try_commit_merge_task(
+    pub async fn try_run_merge_task(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
@@ -235,7 +235,7 @@ impl Compactor {
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
         // The task writes one block for each combination of a time period and a shard.
         let result_count = (task.cuts.len() + 1) << task.split_bits;
-        let ids = (0..result_count).map(|_| self.deps.catalog.next_block_id_after_replaced_blocks(state, &job.blocks));
+        let ids = (0..result_count).map(|_| self.deps.catalog.next_replacement_block_id(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
         let merge_job = MergeJob {
             ulids: &ids,

@@ -103,7 +103,7 @@ impl Compactor {
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
-    pub async fn advance_deletes_and_count_unfinished(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
+    pub async fn advance_tenant_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
         let mut pending = 0;
         let mut failed = None;
         for id in self.pending_deletes(tenant).await? {
@@ -203,7 +203,7 @@ impl Compactor {
         // Process one tenant at a time, because rewriting a block without its deleted rows needs as much memory as a merge.
         for tenant in &tenants {
             self.agenda.record_pending_delete(tenant);
-            match self.advance_deletes_and_count_unfinished(tenant).await {
+            match self.advance_tenant_deletes(tenant).await {
                 Ok(0) => {
                     self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
                     // The tenant has no pending delete request now, so remove the marker objects that announced its requests. The markers

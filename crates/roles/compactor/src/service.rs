@@ -294,7 +294,7 @@ impl Compactor {
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };
-            self.deps.catalog.forget_flush_positions_of_departed_ingesters(tenant, &state, &names, expired_ms).await?;
+            self.deps.catalog.forget_departed_ingesters(tenant, &state, &names, expired_ms).await?;
         }
         if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.agenda.require_sweep(tenant))? {
             self.agenda.require_sweep(tenant);

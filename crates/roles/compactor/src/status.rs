@@ -46,7 +46,7 @@ pub fn compactor_status_grpc_service(compactor: Arc<Compactor>) -> CompactorServ
 #[tonic::async_trait]
 impl CompactorService for CompactorStatusRpcHandler {
     async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        peer::check_protocol_and_unwrap_request(request)?;
+        peer::accept_peer_request(request)?;
         let CompactorStatus { merges, last_merge_round_ms, last_cleanup_round_ms, excluded } = self.0.status();
         let merge = |merge: MergeStatus| {
             let MergeStatus { tenant, level, blocks, since_ms } = merge;

@@ -429,7 +429,7 @@ impl Pipeline<'_> {
         let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
-        let content = self.decoder.bytes_that_identify_content();
+        let content = self.decoder.content_identity_bytes();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 

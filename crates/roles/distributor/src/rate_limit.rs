@@ -105,7 +105,8 @@ impl RateLimiter {
         if buckets.len() >= TENANTS_MAX && !buckets.contains_key(tenant) {
             buckets.retain(|_, bucket| !bucket.rate.is_idle(bucket.rate.refill(*bucket, now)));
         }
-        let bucket = buckets.entry(tenant.clone()).or_insert(Bucket { tokens: rate.burst_bytes, owed: 0.0, at: now, rate });
+        let bucket =
+            buckets.entry(tenant.clone()).or_insert(Bucket { tokens: rate.burst_bytes, owed: 0.0, at: now, rate });
         *bucket = rate.refill(*bucket, now);
         Some(work(bucket, rate))
     }

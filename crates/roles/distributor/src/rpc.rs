@@ -69,9 +69,8 @@ async fn export(
         StatusError::internal("internal error: the task that converts OTLP profiles panicked or was cancelled")
     })?;
     // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
-    if let Some(error) = RequestMemoryAccount::current()
-        .error_if_reservation_was_refused()
-        .filter(|error| error.code == ErrorCode::Unavailable)
+    if let Some(error) =
+        RequestMemoryAccount::current().refusal_error().filter(|error| error.code == ErrorCode::Unavailable)
     {
         return Err(error.into());
     }

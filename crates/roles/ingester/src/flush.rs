@@ -74,7 +74,7 @@ async fn commit_blocks(
         // the catalog by listing its files. A normal load reads the commits in order, and stops if one is missing.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
-            shared.catalog.load_and_list_catalog_objects(tenant).await
+            shared.catalog.load_with_full_loss_check(tenant).await
         } else {
             shared.catalog.load(tenant).await
         };

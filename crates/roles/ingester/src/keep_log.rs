@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogSegmentConfirmedTooLate, LogStore, StoredLogReader,
+    Journal, JournalConfig, JournalEntry, JournalError, LateLogSegment, LogId, LogStore, StoredLogReader,
     open_replayable_logs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
@@ -146,11 +146,7 @@ impl LogKeeper {
     /// Handles a log segment whose write was not confirmed before another ingester closed the log. If that ingester has put the segment's
     /// rows into blocks, this remembers their profile ids, so that retries are recognised. Replaying the log is not enough, because the
     /// other ingester may already have deleted the segment.
-    async fn restore_late_ids(
-        &self,
-        epoch: &StoredLogReader,
-        late: &LogSegmentConfirmedTooLate,
-    ) -> Result<(), IngesterError> {
+    async fn restore_late_ids(&self, epoch: &StoredLogReader, late: &LateLogSegment) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();
         let mut in_blocks = false;
@@ -163,7 +159,7 @@ impl LogKeeper {
                 self.shared.dedup.restore(self.shared.dedup_key(tenant, header.service_name, header.id), now);
             }
         }
-        if !in_blocks && epoch.seal_and_return_last_segment_number().await? == 0 {
+        if !in_blocks && epoch.seal().await? == 0 {
             // Neither the log nor the catalog shows whether the segment was stored. The pushes in that segment are waiting to be retried on
             // the next log, which could store them twice. So sleep until they have timed out.
             self.shared.clock.sleep(NEXT_LOG_WAIT).await;

@@ -71,7 +71,7 @@ pub(crate) async fn review(
     open_log: impl FnOnce() -> Result<Option<String>, IngesterError>,
 ) -> Result<(), IngesterError> {
     let _turn = head.mark.turn.lock().await;
-    let state = shared.catalog.load_and_check_version_is_stored(&head.tenant).await;
+    let state = shared.catalog.load_with_quick_loss_check(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     // Read the name of the open write-ahead log only now that the lock `turn` is held. No push can then open a mark for a newer log, which
     // the code below would mistake for an obsolete one.
@@ -94,7 +94,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     if logs.is_empty() {
         return Ok(());
     }
-    let state = shared.catalog.load_without_periodic_object_listing(&head.tenant).await;
+    let state = shared.catalog.load_without_loss_check(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     commit(shared, head, &missing_marks(shared, &state, &logs), &[]).await?;
     head.mark.state.lock().review_at = Some(shared.clock.monotonic() + shared.config.flush_interval);

@@ -109,7 +109,7 @@ pub(crate) async fn replay(
     after: u64,
 ) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
-    epoch.seal_and_return_last_segment_number().await?;
+    epoch.seal().await?;
     shared.claim_log(&log);
     let mut applied = 0;
     let mut first = after == 0;
@@ -218,7 +218,7 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
     // commit in the middle is missing.
     let mut listed = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
-            let state = shared.catalog.load_and_list_catalog_objects(&tenant).await;
+            let state = shared.catalog.load_with_full_loss_check(&tenant).await;
             state.map_err(|source| IngesterError::Catalog { tenant, source })
         })
         .buffer_unordered(CONCURRENT_TENANTS);
@@ -491,7 +491,7 @@ pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Re
 /// Permanently closes (seals) a write-ahead log, and returns the number of its first remaining segment with rows, if any. Returns 0 if a
 /// damaged or missing segment comes before that one, because the lost part may hold rows.
 async fn first_segment_with_rows(epoch: &StoredLogReader) -> Result<Option<u64>, IngesterError> {
-    epoch.seal_and_return_last_segment_number().await?;
+    epoch.seal().await?;
     let mut segments = epoch.read_segments_after(0).await?;
     while let Some(segment) = segments.next().await {
         match segment {
@@ -527,7 +527,7 @@ async fn restore_block(
     ulid: flamelake_block::meta::Ulid,
 ) -> Result<(), flamelake_block::reader::ReadError> {
     let reader = BlockReader::open(shared.bucket.clone(), tenant, ulid).await?;
-    reader.load_series_and_profile_index().await?;
+    reader.load_index().await?;
     let now = shared.clock.monotonic();
     for partition in &reader.meta().partitions {
         let series: Vec<u32> = (0..reader.read_partition_series(partition.part).await?.len() as u32).collect();

@@ -112,7 +112,7 @@ impl Ingester {
     }
 
     /// Whether this ingester has written all its rows into blocks and deleted its logs.
-    pub fn has_deleted_its_write_ahead_logs(&self) -> bool {
+    pub fn has_deleted_logs(&self) -> bool {
         self.has_deleted_logs.load(Ordering::Relaxed)
     }
 

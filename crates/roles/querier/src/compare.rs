@@ -15,7 +15,7 @@ mod slices;
 
 use flamelake_analysis::compare::{
     Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions,
-    compare_baseline_with_candidate,
+    compare_profile_sets,
 };
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::watch::{MeasuredResource, REGRESSION_HISTORY_MS};
@@ -110,7 +110,7 @@ impl Querier {
                 .read_processes(
                     table,
                     ComparisonRowScope::Process(side),
-                    sides[side].choose_processes_to_read_individually(&sides[1 - side]),
+                    sides[side].choose_representative_processes(&sides[1 - side]),
                 )
                 .await?;
         }
@@ -145,8 +145,7 @@ impl Querier {
                 }
             }
         }
-        let mut found =
-            run_blocking(move || compare_baseline_with_candidate(sides.each_ref(), &table, &setup, &options)).await?;
+        let mut found = run_blocking(move || compare_profile_sets(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some((function, explanation)) = found.find_blamed_function_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.build_callee_stack_filter())).await

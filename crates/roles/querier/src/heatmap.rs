@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use flamelake_api::types::v1;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::check::CheckedHeatmap;
@@ -20,11 +20,11 @@ const SLOTS_MAX: usize = 200_000;
 
 /// Returns the series ordered by their labels. If there are more than `limit`, it returns those with the most dots.
 pub(crate) fn render(
-    groups: &[HeatmapDotsForGroupByValues],
+    groups: &[HeatmapDotGroup],
     checked: &CheckedHeatmap,
 ) -> Result<Vec<v1::HeatmapSeries>, StatusError> {
     let Some(rows) = Rows::over(groups) else { return Ok(Vec::new()) };
-    let mut all: Vec<(Vec<v1::LabelPair>, &HeatmapDotsForGroupByValues)> =
+    let mut all: Vec<(Vec<v1::LabelPair>, &HeatmapDotGroup)> =
         groups.iter().map(|group| (labels(group, &checked.query), group)).collect();
     all.sort_by(|(left, _), (right, _)| order(left).cmp(order(right)));
     if let Some(limit) = checked.limit.filter(|limit| *limit < all.len()) {
@@ -47,7 +47,7 @@ fn too_many_slots() -> StatusError {
     ))
 }
 
-fn labels(group: &HeatmapDotsForGroupByValues, query: &HeatmapQuery) -> Vec<v1::LabelPair> {
+fn labels(group: &HeatmapDotGroup, query: &HeatmapQuery) -> Vec<v1::LabelPair> {
     let pairs = query.group_by.iter().zip(&group.group);
     pairs.filter_map(|(name, value)| value.clone().map(|value| v1::LabelPair { name: name.clone(), value })).collect()
 }
@@ -64,7 +64,7 @@ struct Rows {
 impl Rows {
     /// Computes the value range of each heatmap row, by dividing the range from the smallest to the largest value evenly. Returns `None` if
     /// there are no values.
-    fn over(groups: &[HeatmapDotsForGroupByValues]) -> Option<Self> {
+    fn over(groups: &[HeatmapDotGroup]) -> Option<Self> {
         let values = || groups.iter().flat_map(|group| &group.dots).map(|dot| dot.value);
         let min = i128::from(values().min()?);
         let max = i128::from(values().max()?);
@@ -88,7 +88,7 @@ struct Slot<'a> {
     best: [Option<&'a HeatmapDot>; ROWS],
 }
 
-fn slots(group: &HeatmapDotsForGroupByValues, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::HeatmapSlot> {
+fn slots(group: &HeatmapDotGroup, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::HeatmapSlot> {
     let query = &checked.query;
     let mut slots: BTreeMap<i64, Slot<'_>> = BTreeMap::new();
     for dot in &group.dots {

@@ -46,7 +46,7 @@ impl AllIngesters {
         let mut shared = request.clone();
         // The query sets one size limit for all the complete call trees that ingesters send back. Divide that limit equally among the
         // ingesters.
-        shared.query.lower_size_limit_for_complete_trees(|bytes| bytes / asked.len());
+        shared.query.lower_complete_tree_limit(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
             // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own

@@ -141,7 +141,7 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
 /// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
 /// and its costs by endpoint and pod.
 async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
-    let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS));
+    let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::PROCESS_IDENTITY));
     let measured = source.measure_without_idle_threads(pod_label).await?;
     let source = &source.with_stacks(&measured.stacks);
     let total = measured.totals.total();

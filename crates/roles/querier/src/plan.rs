@@ -8,7 +8,7 @@ mod summarised;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterQuery, LastLogPositionInBlocks, StoreGatewayQuery};
+use flamelake_api::roles::{FlushedLogPosition, IngesterQuery, StoreGatewayQuery};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{
@@ -49,9 +49,7 @@ impl Catalog for CatalogStore {
     }
 
     async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        self.load_without_periodic_object_listing(tenant)
-            .await
-            .map_err(|error| StatusError::from_error_with_code(&error))
+        self.load_without_loss_check(tenant).await.map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
@@ -133,7 +131,7 @@ impl Plan {
             }
         }
         let watermarks =
-            state.covered.iter().map(|(log, through)| LastLogPositionInBlocks { log: log.clone(), through: *through });
+            state.covered.iter().map(|(log, through)| FlushedLogPosition { log: log.clone(), through: *through });
         let ingesters = IngesterQuery {
             tenant: tenant.clone(),
             catalog_version: state.version,

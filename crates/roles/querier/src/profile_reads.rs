@@ -12,7 +12,7 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::Querier;
 use crate::coverage::CoverageInput;
-use crate::service::{AnswerWithMissingDataList, Caller, ResultPayload};
+use crate::service::{AnswerWithMissingData, Caller, ResultPayload};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -77,7 +77,7 @@ impl Querier {
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let AnswerWithMissingDataList { value, excluded } = self.run(caller, "Findings", call).await?;
+        let AnswerWithMissingData { value, excluded } = self.run(caller, "Findings", call).await?;
         match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),

@@ -6,8 +6,8 @@ use flamelake_analysis::money::Prices;
 use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, QueryResultCaveat, TimeSteps};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::totals::FilteredProfileAggregates;
-use flamelake_analysis::weighted_tree::CallListLimits;
-use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotalValue};
+use flamelake_analysis::weighted_tree::CallTreeLimits;
+use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotal};
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -36,7 +36,7 @@ pub(crate) struct ReadingsInput {
     /// range.
     pub(crate) is_step_given: bool,
     pub(crate) parts: Vec<OptionalReportPart>,
-    pub(crate) by: SelfOrTotalValue,
+    pub(crate) by: SelfOrTotal,
     /// The maximum number of groups, of functions and of packages.
     pub(crate) limit: usize,
     /// The depth of callers and callees.
@@ -80,8 +80,8 @@ struct CheckedReadings<'a> {
 }
 
 impl CheckedReadings<'_> {
-    fn call_limits(&self) -> CallListLimits {
-        CallListLimits { depth: self.input.depth, rows: self.max_nodes.unwrap_or(usize::MAX) }
+    fn call_limits(&self) -> CallTreeLimits {
+        CallTreeLimits { depth: self.input.depth, rows: self.max_nodes.unwrap_or(usize::MAX) }
     }
 }
 

@@ -6,7 +6,7 @@ use flamelake_api::querier::v1;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
-use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMetadata, try_append_metadata_to_encoded_pprof};
+use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
 use prost::Message as _;
 
 use crate::error::QuerierError;
@@ -62,7 +62,7 @@ pub(crate) fn encode_whole_profile(
     end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
-    if try_append_metadata_to_encoded_pprof(&mut bytes, reader == ProfileConsumer::File, |coverage| {
+    if try_append_pprof_metadata(&mut bytes, reader == ProfileConsumer::File, |coverage| {
         reader.meta(kind, end, coverage)
     }) {
         return Ok(bytes);

@@ -14,7 +14,7 @@ use http::{HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::render::ProfileConsumer;
-use crate::service::{AnswerWithMissingDataList, Caller};
+use crate::service::{AnswerWithMissingData, Caller};
 use crate::{Querier, about, range_cut};
 
 /// The response header that lists the data that an answer had to exclude.
@@ -100,7 +100,7 @@ impl StacktraceMerger for Querier {
         &self,
         tenants: &[TenantId],
         request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithMissingDataList<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>, StatusError> {
         if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
                 "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
@@ -118,7 +118,7 @@ fn caller(context: &RequestContext) -> Caller {
 }
 
 async fn reply<T>(
-    call: impl Future<Output = Result<AnswerWithMissingDataList<T>, StatusError>>,
+    call: impl Future<Output = Result<AnswerWithMissingData<T>, StatusError>>,
 ) -> Result<ResponseWithHeaders<T>, StatusError> {
     let (answer, mut headers) = range_cut::with_header(call).await;
     let answer = answer?;

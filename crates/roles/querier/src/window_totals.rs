@@ -4,21 +4,21 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IsTimeRangeEmptyQuery, LabelGroupTotal, TimeWindowTotalsQuery, TimeWindowTotalsReader};
+use flamelake_api::roles::{LabelGroupTotal, TimeRangeEmptinessQuery, TimeWindowTotalsQuery, TimeWindowTotalsReader};
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialTimeSeries, TimeSeriesOfFunction};
+use flamelake_model::query::{FunctionTimeSeries, PartialTimeSeries};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
 
 use crate::Querier;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
-use crate::service::{AnswerWithMissingDataList, Caller};
+use crate::service::{AnswerWithMissingData, Caller};
 
 #[async_trait]
 impl TimeWindowTotalsReader for Querier {
     async fn window_totals(
         &self,
         query: TimeWindowTotalsQuery,
-    ) -> Result<AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError> {
+    ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
         let caller = Caller::new(std::slice::from_ref(&query.tenant), true);
         let asked = async {
             match query.function.clone() {
@@ -30,7 +30,7 @@ impl TimeWindowTotalsReader for Querier {
         Box::pin(self.run(&caller, "RecordingRule", asked)).await
     }
 
-    async fn is_silent(&self, query: IsTimeRangeEmptyQuery) -> bool {
+    async fn is_silent(&self, query: TimeRangeEmptinessQuery) -> bool {
         silence::is_silent(self.fan_out(), &query).await.unwrap_or(false)
     }
 }
@@ -77,7 +77,7 @@ impl Querier {
             ..FunctionSeriesInput::default()
         };
         let series = self.function_series(caller, &input).await?;
-        let total = |part: TimeSeriesOfFunction| {
+        let total = |part: FunctionTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
             Some(LabelGroupTotal { group: part.group, total: point.total })
         };

@@ -17,8 +17,7 @@ use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, P
 use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    CacheKey, CacheableQueryResult, ResultCacheHandleForQuery, SummedSamplesOfService, SummedSamplesOfServiceBuilder,
-    query_needs_symbols,
+    CacheKey, CacheableQueryResult, QueryCacheHandle, ServiceSampleSums, ServiceSampleSumsBuilder, query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -230,7 +229,7 @@ fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
 }
 
 /// Caches the basic metadata of a block that a query has opened. Later queries need it to look up cached answers without opening the block.
-pub(crate) fn cache_block_outline(cache: &ResultCacheHandleForQuery, block: &BlockMeta) {
+pub(crate) fn cache_block_outline(cache: &QueryCacheHandle, block: &BlockMeta) {
     let key = CacheKey::from_inputs(&block.ulid);
     if cache.get::<BlockOutline>(key).is_none() {
         cache.insert(key, &Arc::new(BlockOutline::new(block)));
@@ -240,7 +239,7 @@ pub(crate) fn cache_block_outline(cache: &ResultCacheHandleForQuery, block: &Blo
 /// Splits off the cacheable parts of a query: one for the blocks of at least `LASTING_LEVEL`, and one for the newer blocks. They are
 /// separate, so that a new block does not invalidate the answer for the compacted days. `blocks` must be in ascending order.
 pub(crate) async fn choose_subqueries(
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
     names: &SymbolTablesSeenByQuery,
     blocks: &[Ulid],
     query: &PartialQuery,
@@ -299,7 +298,7 @@ impl AnswerCache {
     }
 
     pub(crate) fn get(
-        cache: &ResultCacheHandleForQuery,
+        cache: &QueryCacheHandle,
         subquery: &Subquery,
         query: &PartialQuery,
     ) -> Option<PartialResultWithStats> {
@@ -321,10 +320,9 @@ impl AnswerCache {
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<SummedSamplesOfServiceBuilder> {
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSampleSumsBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
-        SummedSamplesOfServiceBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
-            .filter(|_| is_worth)
+        ServiceSampleSumsBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
     /// Returns a service's samples summed by stack, from the cache if possible. Otherwise it runs `build`, which returns the sum and
@@ -333,11 +331,11 @@ impl AnswerCache {
     /// A web page sends several queries at once. Only one of them builds the sum, and the others wait for it.
     pub(crate) async fn get_or_build_sum(
         &self,
-        cache: &ResultCacheHandleForQuery,
+        cache: &QueryCacheHandle,
         subquery: &Subquery,
-        builder: &SummedSamplesOfServiceBuilder,
-        build: impl Future<Output = Result<(SummedSamplesOfService, bool), StatusError>>,
-    ) -> Result<Arc<SummedSamplesOfService>, StatusError> {
+        builder: &ServiceSampleSumsBuilder,
+        build: impl Future<Output = Result<(ServiceSampleSums, bool), StatusError>>,
+    ) -> Result<Arc<ServiceSampleSums>, StatusError> {
         let key = make_key(subquery.sources, builder.query_for_samples_to_sum());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
@@ -353,9 +351,9 @@ impl AnswerCache {
 
     /// If the cache has a sum of a service's samples that can answer `subquery`, marks that sum as recently used. This keeps it from being
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
-    pub(crate) fn touch_sum(&self, cache: &ResultCacheHandleForQuery, subquery: &Subquery, query: &PartialQuery) {
+    pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<SummedSamplesOfService>(make_key(subquery.sources, builder.query_for_samples_to_sum()));
+            cache.get::<ServiceSampleSums>(make_key(subquery.sources, builder.query_for_samples_to_sum()));
         }
     }
 
@@ -371,7 +369,7 @@ impl AnswerCache {
     /// Caches an answer if it is complete and small enough. Returns the answer, with its trees compacted.
     pub(crate) async fn insert(
         &self,
-        cache: &ResultCacheHandleForQuery,
+        cache: &QueryCacheHandle,
         subquery: &Subquery,
         mut answer: PartialResultWithStats,
     ) -> Result<PartialResultWithStats, StatusError> {

@@ -10,8 +10,8 @@ use flamelake_debuginfo::{SymbolTablesSeenByQuery, SymbolisedProfileSource};
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlockReadPlan, BlockViewOfSelectedPartitions, ProfileSourceError, ResultCacheHandleForQuery,
-    SummedSamplesOfServiceBuilder, execute, execute_cached, list_partitions_with_cached_sample_sums,
+    BlockReadPlan, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, ServiceSampleSumsBuilder, execute,
+    execute_cached, partitions_with_cached_sums,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
@@ -73,14 +73,14 @@ pub(crate) async fn query(
 #[derive(Clone)]
 struct BlockRead {
     shared: Arc<GatewayState>,
-    results: ResultCacheHandleForQuery,
+    results: QueryCacheHandle,
     names: Arc<SymbolTablesSeenByQuery>,
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
     /// If set, the samples of all blocks are added to this builder, which sums them by stack for later queries of the same service. A block
     /// then returns a separate answer only for the rows that could not be added.
-    sum: Option<Arc<SummedSamplesOfServiceBuilder>>,
+    sum: Option<Arc<ServiceSampleSumsBuilder>>,
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
@@ -123,7 +123,7 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
-        let (sum, is_whole) = builder.finish_and_report_if_complete();
+        let (sum, is_whole) = builder.finish();
         Ok((sum, is_whole && total.is_complete()))
     };
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
@@ -281,7 +281,7 @@ async fn execute_block(
         if sum.is_none() {
             parts = answer_from_sums(read, &reader, &query, &mut unread).await?;
         }
-        let some = BlockViewOfSelectedPartitions::new(&reader, &unread);
+        let some = PartitionSubsetView::new(&reader, &unread);
         BlockReadPlan::new(&reader, &SymbolisedProfileSource::new(&some, &read.names, &read.results), &query).await
     };
     let plan = shared.cores.run_with_permit(tenant.clone(), Box::pin(planning)).await?;
@@ -318,18 +318,14 @@ async fn answer_from_sums(
 ) -> Result<PartialAnswers, ProfileSourceError> {
     let BlockRead { names, results, .. } = read;
     let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.are_series_cached(*part)));
-    let candidates = BlockViewOfSelectedPartitions::new(reader, &summed);
-    let found = list_partitions_with_cached_sample_sums(
-        &SymbolisedProfileSource::new(&candidates, names, results),
-        query,
-        results,
-    )
-    .await?;
+    let candidates = PartitionSubsetView::new(reader, &summed);
+    let found =
+        partitions_with_cached_sums(&SymbolisedProfileSource::new(&candidates, names, results), query, results).await?;
     summed.retain(|part| found.binary_search(&u32::from(*part)).is_ok());
     unread.retain(|part| summed.binary_search(part).is_err());
     let mut parts = PartialAnswers::default();
     if !summed.is_empty() {
-        let some = BlockViewOfSelectedPartitions::new(reader, &summed);
+        let some = PartitionSubsetView::new(reader, &summed);
         parts.push(execute_cached(&SymbolisedProfileSource::new(&some, names, results), query, results).await?).await;
     }
     Ok(parts)
@@ -419,15 +415,15 @@ async fn execute_partitions(
         let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {
-            let step = samples.first_partitions_within_byte_limit(&reader, rest, ahead_bytes_max).boxed().await?;
+            let step = samples.partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch_uncached_samples(&reader, step).boxed().await?;
-            let some = BlockViewOfSelectedPartitions::new(&reader, step);
+            let some = PartitionSubsetView::new(&reader, step);
             let source = SymbolisedProfileSource::new(&some, &read.names, &read.results);
             match &read.sum {
                 None => answers.push(execute_cached(&source, &query, &read.results).await?).await,
                 Some(sum) => {
-                    for full in sum.add_samples_and_return_full_sums(&source, &query).await? {
-                        answers.push(full.run_query(&read.query, &ResultCacheHandleForQuery::default()).await?).await;
+                    for full in sum.add_samples(&source, &query).await? {
+                        answers.push(full.run_query(&read.query, &QueryCacheHandle::default()).await?).await;
                     }
                 }
             }

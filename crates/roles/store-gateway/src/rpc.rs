@@ -45,7 +45,7 @@ impl StoreGatewayService for StoreGatewayRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (request, timeout) = peer::check_protocol_and_unwrap_request(request)?;
+        let (request, timeout) = peer::accept_peer_request(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         let chunks =
@@ -80,7 +80,7 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.lower_size_limit_for_complete_trees(|_| bytes_max / 8 * 7);
+        request.query.lower_complete_tree_limit(|_| bytes_max / 8 * 7);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);

@@ -48,10 +48,10 @@ async fn load(
     bytes_max: u64,
 ) -> Result<Option<u64>, Arc<ReadError>> {
     let reader = shared.cache.get(tenant, block).await?;
-    if shared.cache.bytes() + reader.estimate_series_and_profile_index_bytes() as u64 > bytes_max {
+    if shared.cache.bytes() + reader.estimate_index_bytes() as u64 > bytes_max {
         return Ok(None);
     }
-    shared.cores.run_with_permit(tenant.clone(), reader.load_series_and_profile_index()).await.map_err(Arc::new)?;
+    shared.cores.run_with_permit(tenant.clone(), reader.load_index()).await.map_err(Arc::new)?;
     let bytes = reader.memory_bytes() as u64;
     shared.cache.update_weight(tenant, block, reader).await;
     Ok(Some(bytes))

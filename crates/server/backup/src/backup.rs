@@ -52,7 +52,7 @@ pub struct BackupRequest<'a> {
 /// The result of a backup run: which tenants failed, and which were found to be erased. Tenants that were copied successfully are not
 /// listed.
 #[derive(Debug, Default)]
-pub struct BackupFailuresAndErasures {
+pub struct BackupReport {
     /// The tenants that could not be copied, or whose old snapshots could not be removed.
     pub failed: BTreeSet<TenantId>,
     /// The tenants that were erased in the storage, so that no further run is needed for them.
@@ -82,7 +82,7 @@ struct Run<'a> {
 impl<'a> BackupRequest<'a> {
     /// Takes a snapshot of everything that can be read. If this returns an error, the snapshot may not have been created. It is safe to
     /// interrupt a run at any time and to repeat it.
-    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupFailuresAndErasures>> {
+    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupReport>> {
         Box::pin(async move {
             self.check_source().await?;
             // The destination does not have the marker object of a backup yet. Before marking it, make sure that it holds no data of a
@@ -99,7 +99,7 @@ impl<'a> BackupRequest<'a> {
         })
     }
 
-    async fn take_snapshot(&self, lease: &Lease<'_>) -> anyhow::Result<BackupFailuresAndErasures> {
+    async fn take_snapshot(&self, lease: &Lease<'_>) -> anyhow::Result<BackupReport> {
         if self.backup.kind().await? == PlaceKind::Mirror {
             self.adopt_mirror().await?;
         }
@@ -145,7 +145,7 @@ impl<'a> BackupRequest<'a> {
     }
 }
 
-impl BackupFailuresAndErasures {
+impl BackupReport {
     fn add_failure(&mut self, owner: &str) {
         match TenantId::parse(owner) {
             Ok(tenant) => _ = self.failed.insert(tenant),
@@ -308,8 +308,8 @@ impl Run<'_> {
         manifest.failures.insert(owner.to_owned(), format!("{error:#}"));
     }
 
-    fn list_outcomes(&self, manifest: &Manifest) -> BackupFailuresAndErasures {
-        let mut outcomes = BackupFailuresAndErasures::default();
+    fn list_outcomes(&self, manifest: &Manifest) -> BackupReport {
+        let mut outcomes = BackupReport::default();
         manifest.failures.keys().for_each(|owner| outcomes.add_failure(owner));
         let known = self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned());
         let has_left = |tenant: &TenantId| {

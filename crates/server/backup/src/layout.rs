@@ -103,7 +103,7 @@ impl DataLocation {
     /// that led to this list, and the usage records.
     pub(crate) async fn list_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
-        entries.retain(|entry| !directory.is_key_of_change_newer_than_copy(&entry.key));
+        entries.retain(|entry| !directory.is_newer_change_key(&entry.key));
         let objects = entries.into_iter().map(IndexEntry::from_listing).collect();
         Ok(Index { state: serde_json::to_string(directory)?, objects, ..Index::default() })
     }

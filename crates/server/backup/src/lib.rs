@@ -37,7 +37,7 @@ mod lease;
 mod backup;
 mod restore;
 
-pub use backup::{BackupFailuresAndErasures, BackupRequest};
+pub use backup::{BackupReport, BackupRequest};
 pub use listing::{SnapshotSummary, list_snapshots};
 pub use place::DataLocation;
 pub use progress::{ProgressCounters, ProgressEvent, ProgressReporter, format_timestamp};

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_journal::{LogStore, WriteAheadLogSegment};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, StorageConfig, StorageError};
+use flamelake_object_storage::{Bucket, BucketDependencies, StorageConfig, StorageError};
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tempfile::TempDir;
@@ -63,8 +63,8 @@ impl DataLocation {
         let mut config = StorageConfig::default();
         config.filesystem.dir = folder.path().display().to_string();
         config.filesystem.reserve_bytes.0 = 0;
-        let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::new(Arc::clone(clock), &Registry::new()))
-            .context(NO_ROOM)?;
+        let bucket =
+            Bucket::open(&config, BucketDependencies::new(Arc::clone(clock), &Registry::new())).context(NO_ROOM)?;
         let place = Self::new(config.filesystem.dir, bucket, Vec::new(), CatalogConfig::default(), Arc::clone(clock));
         Ok(Self { _folder: Some(Arc::new(folder)), ..place })
     }

@@ -162,7 +162,7 @@ impl Cluster {
     }
 
     /// Returns when another process has registered with this process's id.
-    pub async fn wait_until_member_id_is_taken_over(&self) {
+    pub async fn wait_for_id_takeover(&self) {
         self.registration.superseded().await;
     }
 
@@ -203,7 +203,7 @@ impl Cluster {
     pub(crate) async fn leave_at_stop(&self, ingester: Option<&Arc<Ingester>>) {
         self.is_stop_requested.store(true, Ordering::Relaxed);
         if self.should_leave_ring_at_shutdown() {
-            self.leave_ring_and_report_success(ingester, LINGER).await;
+            self.try_leave_ring(ingester, LINGER).await;
         }
     }
 
@@ -235,11 +235,7 @@ impl Cluster {
     ///
     /// Returns `false` on failure. The process then stays a member, and its log is read at its next start or by another ingester.
     #[boxed]
-    pub async fn leave_ring_and_report_success(
-        &self,
-        ingester: Option<&Arc<Ingester>>,
-        keep_answering_for: Duration,
-    ) -> bool {
+    pub async fn try_leave_ring(&self, ingester: Option<&Arc<Ingester>>, keep_answering_for: Duration) -> bool {
         if let Some(ingester) = ingester
             && !run_with_timeout(
                 &self.clock,

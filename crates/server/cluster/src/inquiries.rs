@@ -96,7 +96,7 @@ impl Broadcaster for RingBroadcaster {
 #[async_trait]
 impl InquiryService for RingBroadcaster {
     async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
-        let (v1::AskRequest { topic, json }, timeout) = peer::check_protocol_and_unwrap_request(request)?;
+        let (v1::AskRequest { topic, json }, timeout) = peer::accept_peer_request(request)?;
         let answer = async {
             self.answer(topic, &json)
                 .await

@@ -387,7 +387,7 @@ mod tests {
         assert_eq!(tokio::join!(seconds_waited(), activate).0, (1, 1), "joining");
         assert_eq!(seconds_waited().await, (0, 0), "active");
 
-        membership.set_read_only_and_get_start_ms(true).await.unwrap();
+        membership.set_read_only(true).await.unwrap();
         ring.handle().wait_for_snapshot(|snapshot| !snapshot.members()[0].accepts_pushes()).await;
         assert_eq!(seconds_waited().await, (3, 0), "read-only");
     }

@@ -62,7 +62,7 @@ impl Recoverer {
             warn!(member = %member.id, error = &error as &dyn std::error::Error, "cannot recover the write-ahead log of a lost ingester; will retry");
             return;
         }
-        match self.ring.try_remove_recovered_member(member).await {
+        match self.ring.try_remove_after_log_recovery(member).await {
             Ok(true) => {
                 info!(member = %member.id, "recovered the log of a lost ingester and removed the ingester from the ring")
             }

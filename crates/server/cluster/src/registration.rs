@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_ingester::RingRegistrar;
 use flamelake_ring::{
-    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, Membership, RingError, RingHandle,
-    StatePublishedByMember,
+    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, Membership, PublishedMemberState,
+    RingError, RingHandle,
 };
 use flamelake_runtime::clock::SharedClock;
 use futures::future::join_all;
@@ -79,7 +79,7 @@ impl Registration {
         }
     }
 
-    pub(crate) async fn publish(&self, announcement: &StatePublishedByMember) -> Result<(), RingError> {
+    pub(crate) async fn publish(&self, announcement: &PublishedMemberState) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
             Some(membership) => membership.publish_announcement(announcement).await,
             None => Ok(()),
@@ -90,7 +90,7 @@ impl Registration {
     pub(crate) async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return Ok(None) };
-        let since = membership.set_read_only_and_get_start_ms(read_only).await?;
+        let since = membership.set_read_only(read_only).await?;
         self.admission.set_read_only(since);
         Ok(since)
     }

@@ -1,7 +1,7 @@
 //! The right that each path requires. An unlisted path requires `admin`, and a test fails for every route of the program that is not listed
 //! here.
 
-use flamelake_auth::{RequiredAccess, Right};
+use flamelake_auth::{AccessRight, RequiredAccess};
 
 /// Exact paths, and prefixes that end in `/`. The longest match wins.
 const PATHS: &[(&str, RequiredAccess)] = &[
@@ -99,11 +99,11 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/ring/forget", ADMIN),
     ("/status.v1.StatusService/", ADMIN),
 ];
-const PUSH: RequiredAccess = RequiredAccess::Needs(Right::Push);
-const QUERY: RequiredAccess = RequiredAccess::Needs(Right::Query);
-const WRITE_SETTINGS: RequiredAccess = RequiredAccess::Needs(Right::WriteSettings);
-const DELETE: RequiredAccess = RequiredAccess::Needs(Right::Delete);
-const ADMIN: RequiredAccess = RequiredAccess::Needs(Right::Admin);
+const PUSH: RequiredAccess = RequiredAccess::Needs(AccessRight::Push);
+const QUERY: RequiredAccess = RequiredAccess::Needs(AccessRight::Query);
+const WRITE_SETTINGS: RequiredAccess = RequiredAccess::Needs(AccessRight::WriteSettings);
+const DELETE: RequiredAccess = RequiredAccess::Needs(AccessRight::Delete);
+const ADMIN: RequiredAccess = RequiredAccess::Needs(AccessRight::Admin);
 
 /// Returns the access that `path` requires.
 pub(crate) fn access(path: &str) -> RequiredAccess {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
 use flamelake_object_storage::{
-    BUCKET_VERSIONING_WARNING, Bucket, BucketClockAndMetricsRegistry, PutIfAbsentArbiter, PutIfAbsentArbiterError,
+    BUCKET_VERSIONING_WARNING, Bucket, BucketDependencies, PutIfAbsentArbiter, PutIfAbsentArbiterError,
 };
 use flamelake_ring::EtcdNameClaimRegistry;
 use flamelake_runtime::clock::SharedClock;
@@ -29,7 +29,7 @@ pub(crate) fn open_bucket(
     clock: &SharedClock,
     registry: &Registry,
 ) -> anyhow::Result<Bucket> {
-    let bucket = Bucket::open(&settings.storage, BucketClockAndMetricsRegistry::new(Arc::clone(clock), registry))?;
+    let bucket = Bucket::open(&settings.storage, BucketDependencies::new(Arc::clone(clock), registry))?;
     check(settings)?;
     if settings.journal.arbiter.is_empty() {
         return Ok(bucket);

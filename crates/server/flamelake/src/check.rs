@@ -132,7 +132,7 @@ fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow:
     let mut warnings = Vec::new();
     for (spec, text) in ServerSettings::keys().iter().zip(settings.texts()) {
         let key = spec.key;
-        let origin = values.describe_where_key_was_set(spec.key);
+        let origin = values.describe_key_origin(spec.key);
         if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
             bail!("{key} is 0 in {origin}, but must not be 0: set a value above 0, or leave the key out");
         }
@@ -179,7 +179,7 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
         if let Some((written, number)) = values.value_as_written_and_as_yaml_number(key) {
             bail!(
                 "{key} is {written} in {}, which YAML reads as {number}: put the name that you mean in quotes",
-                values.describe_where_key_was_set(key)
+                values.describe_key_origin(key)
             );
         }
     }

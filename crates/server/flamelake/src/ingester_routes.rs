@@ -66,7 +66,7 @@ async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, Ht
     info!("shutdown of the ingester was requested");
     control.readiness.set_condition("ingester", false);
     control.cluster.stop_accepting_work().await;
-    let finished = control.cluster.leave_ring_and_report_success(Some(ingester), Duration::ZERO).await;
+    let finished = control.cluster.try_leave_ring(Some(ingester), Duration::ZERO).await;
     if !finished {
         let message = "some profiles could not be written to blocks, but remain in the write-ahead log: check the server logs, and try again";
         return Err(StatusError::unavailable(message).into());

@@ -88,7 +88,7 @@ mod tests {
         let retention = r#"flamelake_limits_overrides{limit_name="retention_period",tenant="a"} 3600"#;
         assert_eq!(shown(), [default, rate, retention]);
         std::fs::write(file.path(), "overrides: {}").unwrap();
-        limits.reload_and_report_if_changed().unwrap();
+        limits.reload_if_changed().unwrap();
         assert_eq!(shown(), [default]);
     }
 }

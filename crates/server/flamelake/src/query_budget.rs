@@ -29,7 +29,7 @@ pub(crate) fn install(process: &Process) {
         MemoryPressure::with_limit_bytes(limit / 16 * 13),
         Arc::clone(&process.clock),
     );
-    budget.install_for_whole_process();
+    budget.install_as_global();
     register_metrics_collector(
         &process.registry,
         Box::new(BudgetMetrics {

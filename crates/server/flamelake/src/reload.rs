@@ -29,25 +29,25 @@ trait Reloadable: Send + Sync {
 
 impl Reloadable for TenantLimits {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload_and_report_if_changed(self)?)
+        Ok(Self::reload_if_changed(self)?)
     }
 }
 
 impl Reloadable for TokensFile {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload_and_report_if_changed(self)?)
+        Ok(Self::reload_if_changed(self)?)
     }
 }
 
 impl Reloadable for ListenerTlsAcceptor {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload_and_report_if_changed(self)?)
+        Ok(Self::reload_if_changed(self)?)
     }
 }
 
 impl Reloadable for PeerTlsConnector {
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
-        Ok(Self::reload_and_report_if_changed(self)?)
+        Ok(Self::reload_if_changed(self)?)
     }
 }
 

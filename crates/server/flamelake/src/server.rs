@@ -111,9 +111,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
         stopped = lifecycle.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start replays the write-ahead log"),
     }
-    if let Some(ownership) =
-        ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_its_write_ahead_logs()))
-    {
+    if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
         ownership.release_disks().await;
     }
     info!("stopped");
@@ -213,7 +211,7 @@ fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Conf
 async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
         signal = wait_for_sigterm_or_sigint() => signal.unwrap_or("signals cannot be received"),
-        () = cluster.wait_until_member_id_is_taken_over() => "another process uses the same ring.instance-id",
+        () = cluster.wait_for_id_takeover() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
 }

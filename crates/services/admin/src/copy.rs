@@ -74,13 +74,13 @@ impl TenantDirectoryCopy {
     }
 
     /// Whether `object_key` names a stored change to the tenants and tokens that is newer than this copy.
-    pub fn is_key_of_change_newer_than_copy(&self, object_key: &str) -> bool {
+    pub fn is_newer_change_key(&self, object_key: &str) -> bool {
         changes::version_of(object_key).is_some_and(|version| version > self.version)
     }
 
     /// Whether `object_key` names a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a newer
     /// change.
-    pub fn is_key_of_change_needed_to_rebuild_copy(&self, object_key: &str) -> bool {
+    pub fn is_required_change_key(&self, object_key: &str) -> bool {
         changes::version_of(object_key).is_some_and(|version| version >= self.first_version)
     }
 

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_auth::{
-    Right, Rights, StoredToken, TenantAndTokenDirectory, TenantScope, TokenCreatorKind, TokenGrant,
-    TokenUseOrRefusalRecord, hash_token, list_possible_tokens_in_tenant_header,
+    AccessAttempt, AccessRight, AccessRights, StoredToken, TenantAndTokenDirectory, TenantScope, TokenCreatorKind,
+    TokenGrant, hash_token, suspected_tokens_in_header,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
@@ -90,7 +90,7 @@ impl State {
     /// known tenants are ignored.
     fn may_contain_token(&self, header: &str) -> bool {
         let is_tenant = |word: &[u8]| str::from_utf8(word).is_ok_and(|name| self.records.tenants.contains_key(name));
-        let mut words = list_possible_tokens_in_tenant_header(header.as_bytes());
+        let mut words = suspected_tokens_in_header(header.as_bytes());
         words.any(|word| self.keys_by_hash.contains_key(&hash_token(word)) && !is_tenant(word))
     }
 }
@@ -99,7 +99,7 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
     let parse = || {
         Ok::<_, String>(TokenGrant {
             tenants: TenantScope::parse(&tenants.join(","))?,
-            rights: Rights::parse(&rights.join(","))?,
+            rights: AccessRights::parse(&rights.join(","))?,
         })
     };
     parse().map_err(StatusError::invalid_argument)
@@ -373,15 +373,15 @@ impl TenantAndTokenDirectory for TenantDirectory {
         Some(StoredToken { name: name_of(key).into(), grant, author: author_of(key, token) })
     }
 
-    fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError> {
+    fn check_tenant(&self, tenant: &TenantId, right: AccessRight) -> Result<(), StatusError> {
         let state = self.state.read();
         state.check()?;
         let why = match state.records.tenants.get(tenant.as_str()).map(|record| record.state) {
-            _ if tenant.as_str() == ALL_TENANTS && matches!(right, Right::Push | Right::WriteSettings) => {
+            _ if tenant.as_str() == ALL_TENANTS && matches!(right, AccessRight::Push | AccessRight::WriteSettings) => {
                 "cannot store anything, because its name stands for all tenants in tokens"
             }
             None if self.requires_creation => "has not been created",
-            Some(TenantState::Suspended) if right != Right::Delete => "is suspended",
+            Some(TenantState::Suspended) if right != AccessRight::Delete => "is suspended",
             Some(TenantState::Removing | TenantState::Erasing | TenantState::Removed) => "was removed",
             _ => return Ok(()),
         };
@@ -394,16 +394,16 @@ impl TenantAndTokenDirectory for TenantDirectory {
         record.map_or(Some(0), |record| (record.state < TenantState::Erasing).then_some(record.life))
     }
 
-    fn record_request(&self, visit: TokenUseOrRefusalRecord<'_>) {
+    fn record_request(&self, visit: AccessAttempt<'_>) {
         let state = self.state.read();
         let token = state.find_by_hash(visit.sha256).map(|(_, token)| token);
         let visit = match token.map(|token| &token.tenants[..]) {
             // A client whose token is for one tenant may omit the tenant header.
-            Some([only]) if visit.tenant.is_empty() => TokenUseOrRefusalRecord { tenant: only, ..visit },
+            Some([only]) if visit.tenant.is_empty() => AccessAttempt { tenant: only, ..visit },
             // A client may have put its token in the tenant header by mistake. The authentication layer detects that only for operators'
             // tokens, so hide customers' tokens here. Also replace the reason for the refusal, which may quote the header.
             _ if visit.refusal.is_some() && state.may_contain_token(visit.tenant) => {
-                TokenUseOrRefusalRecord { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
+                AccessAttempt { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
             }
             _ => visit,
         };

@@ -8,7 +8,7 @@ use axum::routing::{get, post, put};
 use axum::{Extension, Json, Router};
 use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_rpc::{AdminCallerNameAndAddress, HttpError, TenancyMode, TenantsManageableByCaller};
+use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, TenancyMode};
 use flamelake_wire::admin::{
     AccessTokenDetails, AdminChange, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
     PutTenantOrTokenParameters, RefusedSenderList, RevokeTokenParameters, TenantDetails, TenantList, TenantState,
@@ -102,7 +102,7 @@ async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer<
 async fn put_tenant(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<AdminCallerNameAndAddress>,
+    Extension(by): Extension<AdminCaller>,
     method: Method,
     Query(params): Query<PutTenantOrTokenParameters>,
     body: Bytes,
@@ -120,7 +120,7 @@ async fn put_tenant(
 async fn set_suspended<const IS_SUSPENDED: bool>(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<AdminCallerNameAndAddress>,
+    Extension(by): Extension<AdminCaller>,
 ) -> Answer<TenantDetails> {
     admin.set_suspended(&by.0, &find_tenant(&admin, &name).await?, IS_SUSPENDED).await?;
     show_tenant(admin, name).await
@@ -129,7 +129,7 @@ async fn set_suspended<const IS_SUSPENDED: bool>(
 async fn remove_tenant(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<AdminCallerNameAndAddress>,
+    Extension(by): Extension<AdminCaller>,
     Query(params): Query<AdminQueryParameters>,
 ) -> Answer<TenantDetails> {
     let invalid = || StatusError::invalid_argument("parameter `grace` must be a duration, such as 7d or 0s");
@@ -148,7 +148,7 @@ async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer<Valu
 
 async fn list_tokens(
     State(admin): Service,
-    Extension(own): Extension<TenantsManageableByCaller>,
+    Extension(own): Extension<ManageableTenants>,
     Query(params): Query<AdminQueryParameters>,
 ) -> Answer<TokenList> {
     Ok(Json(TokenList { tokens: admin.list_tokens(&own, params.tenant.as_deref()).await? }))
@@ -157,8 +157,8 @@ async fn list_tokens(
 async fn create_token(
     State(admin): Service,
     Path(name): Path<String>,
-    Extension(by): Extension<AdminCallerNameAndAddress>,
-    Extension(own): Extension<TenantsManageableByCaller>,
+    Extension(by): Extension<AdminCaller>,
+    Extension(own): Extension<ManageableTenants>,
     Query(params): Query<PutTenantOrTokenParameters>,
     body: Bytes,
 ) -> Answer<CreatedToken> {
@@ -169,8 +169,8 @@ async fn create_token(
 async fn revoke_token(
     State(admin): Service,
     Path(name): Path<String>,
-    Extension(by): Extension<AdminCallerNameAndAddress>,
-    Extension(own): Extension<TenantsManageableByCaller>,
+    Extension(by): Extension<AdminCaller>,
+    Extension(own): Extension<ManageableTenants>,
     Query(params): Query<RevokeTokenParameters>,
 ) -> Answer<AccessTokenDetails> {
     let caller = Caller { actor: &by.0, tenants: &own };
@@ -231,10 +231,7 @@ async fn list_changes(State(admin): Service, Query(params): Query<AdminQueryPara
     Ok(Json(AdminChangeList { changes: listed }))
 }
 
-async fn repair(
-    State(admin): Service,
-    Extension(by): Extension<AdminCallerNameAndAddress>,
-) -> Answer<AdminRepairResponse> {
+async fn repair(State(admin): Service, Extension(by): Extension<AdminCaller>) -> Answer<AdminRepairResponse> {
     admin.copy_directory().await;
     let damage = admin.deps.directory.repair(&by.0).await?;
     admin.query_members::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;

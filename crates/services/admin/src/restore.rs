@@ -122,7 +122,7 @@ impl RestoreTargetDirectory {
 
     /// Returns a [`RestoredProfilesRecorder`] for the tenant `target`. It records which profiles were restored, so that they are not billed
     /// as newly pushed profiles.
-    pub fn new_billing_exemption_recorder(
+    pub fn restored_profiles_recorder(
         &self,
         target: TenantLife,
         catalog: Arc<CatalogStore>,

@@ -30,7 +30,7 @@ pub struct TenantDirectoryRollback<'a> {
 
 impl TenantDirectoryRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn build_restored_directory_with_notes(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
+    pub fn restored_directory(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {

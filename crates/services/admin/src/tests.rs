@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_auth::{Right, TenantAndTokenDirectory as _, TokenUseOrRefusalRecord};
+use flamelake_auth::{AccessAttempt, AccessRight, TenantAndTokenDirectory as _};
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, TenantId};
 use flamelake_object_storage::Bucket;
@@ -68,7 +68,7 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
         let is_closed = fresh.refresh().await.is_err();
         assert_eq!(fresh.may_compact(&tenant), !is_closed);
         assert_eq!(
-            fresh.check_tenant(&tenant, Right::Push).err().map(|it| it.code),
+            fresh.check_tenant(&tenant, AccessRight::Push).err().map(|it| it.code),
             is_closed.then_some(ErrorCode::Unavailable)
         );
         assert!(is_closed || days(&fresh) == 70);
@@ -135,7 +135,7 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     for (directory, endings) in [(running, 11), (open(&bucket), 0)] {
         directory.refresh().await.unwrap();
         assert_eq!(
-            (directory.life_of(&tenant).number, directory.limits.lives().count_removals_since_process_start(&tenant)),
+            (directory.life_of(&tenant).number, directory.limits.lives().removals_since_startup(&tenant)),
             (11, endings)
         );
     }
@@ -146,7 +146,7 @@ fn strangers_do_not_displace_a_known_token() {
     let mut visits = AccessTracker::default();
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
         visits.note(
-            TokenUseOrRefusalRecord {
+            AccessAttempt {
                 token,
                 sha256: "",
                 address: at_ms.to_string(),

@@ -4,7 +4,7 @@
 
 use flamelake_auth::TokensFileEntry;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError};
-use flamelake_rpc::TenantsManageableByCaller;
+use flamelake_rpc::ManageableTenants;
 use flamelake_wire::admin::TenantState;
 
 use crate::directory::{ALL_TENANTS, State};
@@ -147,7 +147,7 @@ pub(crate) fn refuse_creation(name: &str, code: ErrorCode, why: &str) -> StatusE
 /// the same name.
 pub(crate) fn find_token<'r>(
     records: &'r Records,
-    caller: &TenantsManageableByCaller,
+    caller: &ManageableTenants,
     name: &str,
     tenants: Option<&[String]>,
 ) -> Result<(&'r String, &'r TokenRecord), StatusError> {
@@ -174,7 +174,7 @@ pub(crate) fn find_token<'r>(
 }
 
 /// Whether the caller may see, create and revoke a token for these tenants.
-pub(crate) fn may_manage(TenantsManageableByCaller(own): &TenantsManageableByCaller, tenants: &[String]) -> bool {
+pub(crate) fn may_manage(ManageableTenants(own): &ManageableTenants, tenants: &[String]) -> bool {
     let Some(own) = own else { return true };
     tenants.iter().all(|name| name != ALL_TENANTS && own.iter().any(|tenant| tenant.as_str() == name))
 }
@@ -228,7 +228,7 @@ mod tests {
             apply(&mut state, &order("ci", tenant, is_of_operator)).unwrap();
         }
         let owner = |state: &State, caller: Option<&str>, tenants: Option<&[String]>| {
-            let caller = TenantsManageableByCaller(caller.map(|name| vec![TenantId::parse(name).unwrap()]));
+            let caller = ManageableTenants(caller.map(|name| vec![TenantId::parse(name).unwrap()]));
             let found = find_token(&state.records, &caller, "ci", tenants);
             found.map(|(_, token)| token.tenants[0].clone()).map_err(|error| error.code)
         };

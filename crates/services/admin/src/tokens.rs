@@ -2,7 +2,7 @@
 
 use flamelake_auth::{TokenCreatorKind, TokensFileEntry, generate_token, hash_token};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::TenantsManageableByCaller;
+use flamelake_rpc::ManageableTenants;
 use flamelake_wire::admin::{
     AccessTokenDetails, CreateTokenRequest, CreatedToken, ListedToken, TokenLifecycleTimestamps,
 };
@@ -21,7 +21,7 @@ const NAME_BYTES_MAX: usize = 200;
 pub(crate) struct Caller<'a> {
     /// The caller's name and network address, for the audit trail.
     pub(crate) actor: &'a str,
-    pub(crate) tenants: &'a TenantsManageableByCaller,
+    pub(crate) tenants: &'a ManageableTenants,
 }
 
 impl AdminService {
@@ -95,7 +95,7 @@ impl AdminService {
     /// Lists the tokens from the admin API and from the tokens file. With `tenant`, only the tokens that apply to that tenant are listed.
     pub(crate) async fn list_tokens(
         &self,
-        own: &TenantsManageableByCaller,
+        own: &ManageableTenants,
         tenant: Option<&str>,
     ) -> Result<Vec<ListedToken>, StatusError> {
         let uses = self.collect_uses().await?;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_auth::{TokenUseOrRefusalRecord, hash_token};
+use flamelake_auth::{AccessAttempt, hash_token};
 use flamelake_model::HOUR_MS;
 use flamelake_wire::admin::{RefusedSender, RefusedSenderKey};
 
@@ -37,7 +37,7 @@ pub(crate) struct AccessTracker {
 }
 
 impl AccessTracker {
-    pub(crate) fn note(&mut self, visit: TokenUseOrRefusalRecord<'_>, now_ms: i64) {
+    pub(crate) fn note(&mut self, visit: AccessAttempt<'_>, now_ms: i64) {
         let shorten = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
         if let Some(reason) = visit.refusal {
             let [token, address, tenant, reason] = [visit.token, &visit.address, visit.tenant, reason].map(shorten);

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_query_engine::{
-    BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError,
-    ResultCacheHandleForQuery, for_each_function,
+    BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, QueryCacheHandle,
+    for_each_function,
 };
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{SymbolSource, name_unsymbolised_frame};
@@ -24,7 +24,7 @@ use crate::table::FrameView;
 pub struct SymbolisedProfileSource<'a> {
     source: &'a dyn ProfileSource,
     names: &'a SymbolTablesSeenByQuery,
-    cache: &'a ResultCacheHandleForQuery,
+    cache: &'a QueryCacheHandle,
     /// The partitions with native addresses that have no function names yet, by partition number. A partition holds the data of one
     /// service.
     native: OnceLock<HashMap<u32, PartitionInfo>>,
@@ -41,7 +41,7 @@ impl<'a> SymbolisedProfileSource<'a> {
     pub fn new(
         source: &'a dyn ProfileSource,
         symbol_tables: &'a SymbolTablesSeenByQuery,
-        cache: &'a ResultCacheHandleForQuery,
+        cache: &'a QueryCacheHandle,
     ) -> Self {
         Self { source, names: symbol_tables, cache, native: OnceLock::new() }
     }
@@ -165,7 +165,7 @@ impl ProfileSource for SymbolisedProfileSource<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         self.source.samples(part, series, from, to, columns, sink).await

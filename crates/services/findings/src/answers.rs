@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use flamelake_analysis::finding::{
     Finding, FindingCheckProgress, FindingKind, FindingList, FindingState, Release, ReleaseList, ReleaseVerdict,
 };
-use flamelake_analysis::watch::{DetectableLeaks, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, TimeSpan};
+use flamelake_analysis::watch::{DetectableLeaks, RELEASE_SOAK_MIN_MS, TimeSpan};
 use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
@@ -127,9 +127,7 @@ impl FindingsService {
                 .count(),
             releases_not_judged: recent().filter(|it| it.verdict == ReleaseVerdict::NotJudged && !is_first(it)).count(),
             releases_too_early: pending().count(),
-            releases_ready_ms: pending()
-                .map(|release| newest_start_ms(release) + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS)
-                .max(),
+            releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_SOAK_MIN_MS).max(),
             leaks_checked: coverages().filter(|coverage| *coverage >= DetectableLeaks::Steep).count(),
             leaks_only_steep: coverages().filter(|coverage| *coverage == DetectableLeaks::Steep).count(),
             leaks_too_early: leaks_ready_ms().count(),

@@ -8,9 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
-use flamelake_analysis::watch::{
-    DetectableLeaks, REGRESSION_HISTORY_MS, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, RegressionOnset,
-};
+use flamelake_analysis::watch::{DetectableLeaks, REGRESSION_HISTORY_MS, RELEASE_SOAK_MIN_MS, RegressionOnset};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -256,7 +254,7 @@ impl FindingsDocument {
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
             selector.may_match_series_with_label(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
-                && from_ms - REGRESSION_HISTORY_MS - RELEASE_RUNTIME_BEFORE_PASS_MIN_MS <= range.end().0
+                && from_ms - REGRESSION_HISTORY_MS - RELEASE_SOAK_MIN_MS <= range.end().0
         };
         self.findings
             .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
@@ -270,11 +268,7 @@ impl FindingsDocument {
                 && selector.may_match_series_with_label(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);
             !has_lost_finding
-                && !is_hit(
-                    &release.service,
-                    release.since_ms,
-                    judged_ms.max(latest_ms + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS),
-                )
+                && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + RELEASE_SOAK_MIN_MS))
         });
         self.erased.push(delete_id.to_owned());
         self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));

@@ -114,7 +114,7 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT).chain(["team", "owner"]);
+    let names = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::kind::is_preferred_over_duplicate_type;
+use flamelake_analysis::kind::is_preferred_duplicate;
 use flamelake_analysis::reading::{
     AggregatedProfileValue, AggregatedProfileValues, ProfileAggregationParams, TimeSteps,
 };
@@ -132,7 +132,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT))
+            .chain(LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -170,7 +170,7 @@ impl ProfileReader {
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
-                ..=USAGE_INTERVAL_MS => is_preferred_over_duplicate_type(id, other),
+                ..=USAGE_INTERVAL_MS => is_preferred_duplicate(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {

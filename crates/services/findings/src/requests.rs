@@ -108,7 +108,7 @@ fn fill_in(query: &str, service: &str) -> String {
 }
 
 fn to_series(series: &Value) -> RequestRateSeries {
-    let labels = LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT)
+    let labels = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE)
         .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
     // A point's rate covers the time before its timestamp, so it belongs to the ten-minute interval that ends there.
     let to_cell = |point: &Value| {

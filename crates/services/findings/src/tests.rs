@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    DerivedDataStore as _, IsTimeRangeEmptyQuery, LabelGroupTotal, ProfileQueryRunner, QueryPriority,
+    DerivedDataStore as _, LabelGroupTotal, ProfileQueryRunner, QueryPriority, TimeRangeEmptinessQuery,
     TimeWindowTotalsQuery, TimeWindowTotalsReader,
 };
 use flamelake_config::{Limits, Secret};
@@ -19,7 +19,7 @@ use flamelake_model::coverage::PushTimesAndSums;
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
-use flamelake_model::{AnswerWithMissingDataList, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_model::{AnswerWithMissingData, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_testkit::FakeClock;
 use parking_lot::Mutex;
@@ -44,11 +44,11 @@ impl TimeWindowTotalsReader for EmptyQuerier {
     async fn window_totals(
         &self,
         _: TimeWindowTotalsQuery,
-    ) -> Result<AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError> {
-        Ok(AnswerWithMissingDataList::default())
+    ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
+        Ok(AnswerWithMissingData::default())
     }
 
-    async fn is_silent(&self, _: IsTimeRangeEmptyQuery) -> bool {
+    async fn is_silent(&self, _: TimeRangeEmptinessQuery) -> bool {
         !self.claims_profiles.load(Ordering::Relaxed)
     }
 }

@@ -69,7 +69,7 @@ pub enum ValueKind {
 
 /// Records that a PromQL function accepts only amounts or only states. The storage rejects, omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FunctionValueKindRequirement {
+pub struct ValueKindRequirement {
     /// The name of the function.
     pub function: &'static str,
     /// The kind of value that the function needs.
@@ -81,7 +81,7 @@ pub struct FunctionValueKindRequirement {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SelectorSampleUsage {
     /// Set if the samples are passed to a function that accepts only amounts or only states.
-    pub demand: Option<FunctionValueKindRequirement>,
+    pub demand: Option<ValueKindRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
@@ -91,7 +91,7 @@ pub struct SelectorSampleUsage {
 impl SelectorSampleUsage {
     /// Returns how the samples of the selectors in the arguments of `call` are used.
     fn within(self, call: &Call) -> Self {
-        let own = |value_kind| Some(FunctionValueKindRequirement { function: call.function.name, value_kind });
+        let own = |value_kind| Some(ValueKindRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::{LabelGroupTotal, TimeWindowTotalsQuery, TimeWindowTotalsReader};
 use flamelake_model::recording_rule::RecordingRuleQuery;
-use flamelake_model::{AnswerWithMissingDataList, ErrorCode, StatusError, TenantId};
+use flamelake_model::{AnswerWithMissingData, ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
 
@@ -142,7 +142,7 @@ impl Evaluator {
             start_ms: span.start_ms,
             end_ms: span.end_ms,
         };
-        let AnswerWithMissingDataList { value, excluded } = self.querier.window_totals(query).await?;
+        let AnswerWithMissingData { value, excluded } = self.querier.window_totals(query).await?;
         if !excluded.is_empty() {
             let left_out = excluded.join("; ");
             if !accept_gaps {

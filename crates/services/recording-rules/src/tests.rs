@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::WriteRequest;
-use flamelake_api::roles::{IsTimeRangeEmptyQuery, LabelGroupTotal, TimeWindowTotalsQuery};
+use flamelake_api::roles::{LabelGroupTotal, TimeRangeEmptinessQuery, TimeWindowTotalsQuery};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
 use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
-use flamelake_object_storage::{BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::Clock as _;
 use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
@@ -41,14 +41,14 @@ struct FakeQuerier {
 
 #[async_trait]
 impl TimeWindowTotalsReader for FakeQuerier {
-    async fn is_silent(&self, query: IsTimeRangeEmptyQuery) -> bool {
+    async fn is_silent(&self, query: TimeRangeEmptinessQuery) -> bool {
         self.silence.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
     }
 
     async fn window_totals(
         &self,
         query: TimeWindowTotalsQuery,
-    ) -> Result<flamelake_model::AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError> {
+    ) -> Result<flamelake_model::AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
         self.silence.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
@@ -68,7 +68,7 @@ impl TimeWindowTotalsReader for FakeQuerier {
             },
         };
         let excluded = if has("gaps") { vec!["ingester x: away".to_owned()] } else { Vec::new() };
-        Ok(flamelake_model::AnswerWithMissingDataList { value: (0..groups).map(total).collect(), excluded })
+        Ok(flamelake_model::AnswerWithMissingData { value: (0..groups).map(total).collect(), excluded })
     }
 }
 
@@ -144,11 +144,7 @@ impl World {
     fn new(config: RecordingRulesConfig) -> Self {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(
-            Arc::new(store),
-            RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::default(),
-        );
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
         // Start near the real time, because the in-memory store uses the system clock.
         let now = flamelake_runtime::clock::SystemClock::shared().unix_nanos();
         let clock = FakeClock::at_unix_nanos(now - now % 60_000_000_000 + 60_000_000_000);

@@ -8,7 +8,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesRows};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_symbols::SymbolDetailLevel;
@@ -84,7 +84,7 @@ async fn sum(reader: &BlockReader) -> i64 {
     let from = TimestampNs(0);
     let to = TimestampNs(i64::MAX);
     reader
-        .read_sample_batches(0, &all, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
+        .read_sample_batches(0, &all, from, to, OptionalSampleColumns::default(), &mut sink)
         .await
         .expect("the block is whole");
     sums.iter().sum()

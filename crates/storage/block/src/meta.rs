@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 pub use crate::log_range::{LogRange, LogRanges, TimePeriod};
 use crate::shard::Shard;
-use crate::summary::{BlockSummary, ServiceAndProfileTypeBloomFilter};
+use crate::summary::{BlockBloomFilter, BlockSummary};
 
 /// The first version of the block format, which every release can read. Ingesters write blocks in this version.
 pub const FIRST_BLOCK_VERSION: u32 = 1;
@@ -365,7 +365,7 @@ impl BlockMeta {
             profiles: self.sum(|part| part.profiles),
             samples: self.sum(|part| part.samples),
             digest: format!("{:032x}", digest.digest128()),
-            filter: ServiceAndProfileTypeBloomFilter::new(&services, &types),
+            filter: BlockBloomFilter::new(&services, &types),
         }
     }
 

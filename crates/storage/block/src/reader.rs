@@ -21,7 +21,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, boxed, yield_to_other_tasks};
@@ -246,7 +246,7 @@ impl BlockReader {
         series_indexes: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
         let index = self.index(partition_number).await?;
@@ -254,7 +254,7 @@ impl BlockReader {
         if wanted.is_empty() {
             return Ok(());
         }
-        if columns == OptionalSampleColumnsToRead::default() {
+        if columns == OptionalSampleColumns::default() {
             return self.emit_samples(partition_number, index, &wanted, sink).await;
         }
         for batch in batches(&wanted, BATCH_SAMPLES_MAX) {
@@ -512,7 +512,7 @@ impl BlockReader {
         part: u16,
         table: Table,
         rows: &[Range<u64>],
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
     ) -> Result<Samples, ReadError> {
         let stacks = self.rows(part, Table::Stacks)?;
         let stack_count = u32::try_from(stacks.end - stacks.start).unwrap_or(u32::MAX);
@@ -530,7 +530,7 @@ impl BlockReader {
         table: Table,
         index: Option<PartitionIndex<'_>>,
         batch: &[Piece<'_>],
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Samples, ReadError> {
         let first = self.rows(part, table)?.start;

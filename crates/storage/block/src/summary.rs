@@ -30,16 +30,16 @@ pub struct BlockSummary {
     /// and profile types.
     pub digest: String,
     /// A Bloom filter of the block's service names and profile types.
-    pub filter: ServiceAndProfileTypeBloomFilter,
+    pub filter: BlockBloomFilter,
 }
 
 /// A Bloom filter of service names and profile types. It matches every name that it was built from, and has few false
 /// positives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct ServiceAndProfileTypeBloomFilter(Box<[u8]>);
+pub struct BlockBloomFilter(Box<[u8]>);
 
-impl ServiceAndProfileTypeBloomFilter {
+impl BlockBloomFilter {
     pub(crate) fn new(services: &[&str], types: &[&str]) -> Self {
         let mut filter = Self(vec![0; ((services.len() + types.len()) * BITS_PER_NAME).div_ceil(8).max(8)].into());
         for (names, seed) in [(services, SERVICE_SEED), (types, TYPE_SEED)] {
@@ -81,7 +81,7 @@ fn probes(name: &str, seed: u64, bytes: usize) -> impl Iterator<Item = usize> + 
     (0..PROBES).map(move |probe| ((first + probe * step) % (bytes as u64 * 8)) as usize)
 }
 
-impl TryFrom<String> for ServiceAndProfileTypeBloomFilter {
+impl TryFrom<String> for BlockBloomFilter {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
@@ -92,8 +92,8 @@ impl TryFrom<String> for ServiceAndProfileTypeBloomFilter {
     }
 }
 
-impl From<ServiceAndProfileTypeBloomFilter> for String {
-    fn from(filter: ServiceAndProfileTypeBloomFilter) -> Self {
+impl From<BlockBloomFilter> for String {
+    fn from(filter: BlockBloomFilter) -> Self {
         BASE64.encode(filter.0)
     }
 }
@@ -107,20 +107,16 @@ mod tests {
         let names: Vec<String> = (0..10_200).map(|number| format!("service-{number}")).collect();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let (own, others) = names.split_at(200);
-        let filter = ServiceAndProfileTypeBloomFilter::try_from(String::from(ServiceAndProfileTypeBloomFilter::new(
-            own,
-            &["cpu"],
-        )))
-        .unwrap();
+        let filter = BlockBloomFilter::try_from(String::from(BlockBloomFilter::new(own, &["cpu"]))).unwrap();
         assert!(own.iter().all(|name| filter.may_have_service(name)) && filter.may_have_profile_type("cpu"));
         assert!(others.iter().filter(|name| filter.may_have_service(name)).count() < 200);
-        assert!(ServiceAndProfileTypeBloomFilter::try_from(String::new()).is_err());
+        assert!(BlockBloomFilter::try_from(String::new()).is_err());
     }
 
     /// The encoding of the filter must never change. Otherwise, filters that are already stored would hide blocks from
     /// queries.
     #[test]
     fn the_stored_form_stays() {
-        assert_eq!(String::from(ServiceAndProfileTypeBloomFilter::new(&["checkout"], &["cpu"])), "mqRBAAQCAVA=");
+        assert_eq!(String::from(BlockBloomFilter::new(&["checkout"], &["cpu"])), "mqRBAAQCAVA=");
     }
 }

@@ -67,7 +67,7 @@ pub struct ProfileTotalsRow {
 /// The time range of a query, divided into intervals of `cell_ms` milliseconds, which are called cells. The query returns one value per
 /// interval. The boundaries between intervals are the multiples of `cell_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct QueryRangeInIntervals {
+pub struct BucketedTimeRange {
     /// Start of the range in Unix milliseconds, inclusive.
     pub from_ms: i64,
     /// End of the range in Unix milliseconds, inclusive.
@@ -82,11 +82,11 @@ pub struct QueryRangeInIntervals {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UsablePrecomputedSums {
     /// The number, duration and total value of the profiles of each individual series.
-    Pushes(QueryRangeInIntervals),
+    Pushes(BucketedTimeRange),
     /// Like `Pushes`, but the totals of continuously profiled processes are read already added up, in groups that are called pools.
-    Pools(QueryRangeInIntervals),
+    Pools(BucketedTimeRange),
     /// The values per stack, summed over all series of a service.
-    Stacks(QueryRangeInIntervals),
+    Stacks(BucketedTimeRange),
 }
 
 /// Says which precomputed profile totals a query reads from the table `pushes`, and for which times it must read individual profiles
@@ -110,7 +110,7 @@ impl ProfileTotalsReadPlan {
     }
 }
 
-impl QueryRangeInIntervals {
+impl BucketedTimeRange {
     /// Divides the inclusive time range `[from, to]` into intervals of `interval_ms` milliseconds. The query returns one value per
     /// interval.
     pub fn new(from: TimestampNs, to: TimestampNs, interval_ms: i64) -> Self {

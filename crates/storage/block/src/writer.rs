@@ -156,7 +156,7 @@ impl std::fmt::Debug for BlockWriter {
 }
 
 /// A partition whose symbols have been written, and to which series can be added.
-pub struct PartitionBeingWritten {
+pub struct OpenPartition {
     rows: SeriesWriter,
     /// Maps each stack id of the input symbols to its row in the table `stacks`.
     new_stacks: Vec<u32>,
@@ -166,7 +166,7 @@ pub struct PartitionBeingWritten {
     native_build_ids: Vec<String>,
 }
 
-impl std::fmt::Debug for PartitionBeingWritten {
+impl std::fmt::Debug for OpenPartition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("PartitionBeingWritten").field("types", &self.types).finish_non_exhaustive()
     }
@@ -197,7 +197,7 @@ impl BlockWriter {
     /// Makes the writer also precompute the sums of each series over 6 hours and over a day, and the [sums over whole
     /// services](crate::sums). A release that supports only block version 1 treats such long intervals as damage.
     #[must_use]
-    pub fn with_multi_hour_rollups_and_service_sums(self) -> Self {
+    pub fn with_long_range_sums(self) -> Self {
         Self { with_long_rollups: true, ..self }
     }
 
@@ -246,7 +246,7 @@ impl BlockWriter {
         symbols: &dyn SymbolSource,
         used_stacks: Vec<bool>,
         sample_count: u64,
-    ) -> Result<PartitionBeingWritten, WriteError> {
+    ) -> Result<OpenPartition, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
         if self.partitions.len() >= PARTITIONS_MAX {
             return Err(too_large("more than 65,535 partitions"));
@@ -265,11 +265,11 @@ impl BlockWriter {
         rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(sample_count));
         let native_build_ids = used.native_build_ids();
         let types = BTreeSet::new();
-        Ok(PartitionBeingWritten { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
+        Ok(OpenPartition { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
     }
 
     /// Adds the next series to a partition. Series must be added in the order of their labels.
-    pub fn write_series(&mut self, open: &mut PartitionBeingWritten, series: SeriesRows) -> Result<(), WriteError> {
+    pub fn write_series(&mut self, open: &mut OpenPartition, series: SeriesRows) -> Result<(), WriteError> {
         open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
         let mut failed = Ok(());
@@ -282,8 +282,8 @@ impl BlockWriter {
     }
 
     /// Finishes a partition by writing its profiles, series and sums. Call this before beginning the next partition.
-    pub fn end_partition(&mut self, open: PartitionBeingWritten) -> Result<(), WriteError> {
-        let PartitionBeingWritten { rows, types, first_rows, native_build_ids, .. } = open;
+    pub fn end_partition(&mut self, open: OpenPartition) -> Result<(), WriteError> {
+        let OpenPartition { rows, types, first_rows, native_build_ids, .. } = open;
         let meta = self.write_rows(rows, types)?;
         for table in self.tables.iter().map(TableWriter::table).collect::<Vec<_>>() {
             self.on_table(table, TableWriter::end_partition)?;

@@ -21,7 +21,7 @@ const ATTEMPTS_MAX: u32 = 16;
 
 /// Why a catalog does not look like a continuation of its copy in an earlier backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CatalogMismatchWithBackup {
+pub enum BackupMismatch {
     /// The catalog's version is lower than the version of the copy.
     #[error("the tenant's catalog is older than the catalog in the backup")]
     Older,
@@ -74,11 +74,9 @@ impl CatalogStore {
         state: &CatalogState,
         backup_state: &CatalogState,
         log_has_tenant_rows: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<Option<CatalogMismatchWithBackup>, CatalogError> {
+    ) -> Result<Option<BackupMismatch>, CatalogError> {
         let found = state.mismatch_with_backup_state(backup_state, log_has_tenant_rows);
-        if found == Some(CatalogMismatchWithBackup::Unrelated)
-            && self.may_have_dropped_logs(tenant, state, backup_state).await?
-        {
+        if found == Some(BackupMismatch::Unrelated) && self.may_have_dropped_logs(tenant, state, backup_state).await? {
             return Ok(None);
         }
         Ok(found)
@@ -156,7 +154,7 @@ impl CatalogState {
         &self,
         backup_state: &Self,
         log_has_tenant_rows: &dyn Fn(&str) -> bool,
-    ) -> Option<CatalogMismatchWithBackup> {
+    ) -> Option<BackupMismatch> {
         let is_known = |log: &String| self.covered.contains_key(log) || log_has_tenant_rows(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
             let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));
@@ -168,12 +166,12 @@ impl CatalogState {
         if backup_state.blocks.is_empty() {
             None
         } else if self.version < backup_state.version {
-            Some(CatalogMismatchWithBackup::Older)
+            Some(BackupMismatch::Older)
         } else if !has_expired && !backup_state.covered.keys().any(is_known) {
-            Some(CatalogMismatchWithBackup::Unrelated)
+            Some(BackupMismatch::Unrelated)
         } else {
             (self.version - backup_state.version > COMMITS_MAX && replaced.any(is_missing))
-                .then_some(CatalogMismatchWithBackup::LostRows)
+                .then_some(BackupMismatch::LostRows)
         }
     }
 }

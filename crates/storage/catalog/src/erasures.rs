@@ -177,7 +177,7 @@ impl CatalogStore {
             return Ok(deletes);
         }
         let predicates: Vec<_> = deletes.iter().map(|delete| &delete.predicate).collect();
-        let found = self.check_which_predicates_match_block(tenant, meta.ulid, &predicates).await?;
+        let found = self.which_predicates_match(tenant, meta.ulid, &predicates).await?;
         Ok(deletes.into_iter().zip(found).filter_map(|(delete, found)| found.then_some(delete)).collect())
     }
 }

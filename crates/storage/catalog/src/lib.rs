@@ -59,7 +59,7 @@ mod fuzz;
 pub use audit::ReasonToKeepUnlistedBlock;
 pub use commit::{CATALOG_FORMAT_MAX, CATALOG_FORMAT_WITH_SHARDS, Commit, RemovalReason, StoredCommit};
 pub use config::CatalogConfig;
-pub use copy::CatalogMismatchWithBackup;
+pub use copy::BackupMismatch;
 pub use entry::ServiceNamesInSelector;
 pub use error::CatalogError;
 pub use flamelake_block::meta::{BlockMeta, LogRange, Ulid};

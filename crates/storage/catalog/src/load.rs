@@ -43,25 +43,22 @@ impl CatalogStore {
     /// Like [`load`](Self::load), but always lists the catalog's objects too. The listing shows whether earlier commits have disappeared
     /// from the bucket.
     #[boxed]
-    pub async fn load_and_list_catalog_objects(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_with_full_loss_check(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
     /// Like [`load`](Self::load), but skips the periodic listing of the catalog's objects, and so does not notice if commits have
     /// disappeared from the bucket. Use it for polling, where listings would cause most of the cost.
     #[boxed]
-    pub async fn load_without_periodic_object_listing(
-        &self,
-        tenant: &TenantId,
-    ) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_without_loss_check(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
     /// Loads the newest state, and checks with one more small request that its last commit or checkpoint is still in the bucket. This
     /// detects a lost catalog. The catalog's objects are listed only if the check fails or the state must be loaded in full.
     #[boxed]
-    pub async fn load_and_check_version_is_stored(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.load_without_periodic_object_listing(tenant).await?;
+    pub async fn load_with_quick_loss_check(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+        let state = self.load_without_loss_check(tenant).await?;
         let is_stored = match self.read_chain_object(tenant, state.version).await? {
             ChainObject::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
             ChainObject::Absent => {
@@ -69,7 +66,7 @@ impl CatalogStore {
             }
             ChainObject::Seal(_) | ChainObject::Unreadable(_) => false,
         };
-        if is_stored { Ok(state) } else { self.load_and_list_catalog_objects(tenant).await }
+        if is_stored { Ok(state) } else { self.load_with_full_loss_check(tenant).await }
     }
 
     /// Loads the newest state, updates the cache, and adds the ids of the commits that it reads to `commit_ids`. The

@@ -101,7 +101,7 @@ impl DeletePredicate {
 
 impl CatalogStore {
     /// Returns, for each predicate, whether it matches any row of the block. Reads series and profiles, but no samples.
-    pub fn check_which_predicates_match_block<'a>(
+    pub fn which_predicates_match<'a>(
         &'a self,
         tenant: &'a TenantId,
         block: Ulid,

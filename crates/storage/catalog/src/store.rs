@@ -92,7 +92,7 @@ impl CatalogStore {
     /// Returns how many times this process has seen a tenant with this name being erased. The name can be used again after an erasure, so a
     /// changed count shows that cached data belongs to the erased tenant.
     pub fn tenant_erasure_count(&self, tenant: &TenantId) -> u64 {
-        self.inner.limits.get().map_or(0, |limits| limits.lives().count_removals_since_process_start(tenant))
+        self.inner.limits.get().map_or(0, |limits| limits.lives().removals_since_startup(tenant))
     }
 
     /// Locks the cache of catalog states. A tenant's name can be reused after the tenant was erased, so any state that is still cached from
@@ -147,12 +147,12 @@ impl CatalogStore {
     /// Generates an id for a block that will be added to the catalog `state`. A catalog rejects blocks whose id is at or below a limit,
     /// called its floor. The generated id is above that limit even if the clock is wrong.
     pub fn next_block_id(&self, state: &CatalogState) -> Ulid {
-        self.next_block_id_after_replaced_blocks(state, &[])
+        self.next_replacement_block_id(state, &[])
     }
 
     /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `replaced_blocks`. The new id sorts after their ids, so a
     /// catalog repair prefers the new block to the replaced ones.
-    pub fn next_block_id_after_replaced_blocks(&self, state: &CatalogState, replaced_blocks: &[Ulid]) -> Ulid {
+    pub fn next_replacement_block_id(&self, state: &CatalogState, replaced_blocks: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
         let after = replaced_blocks.iter().copied().fold(state.floor, Ulid::max);
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())

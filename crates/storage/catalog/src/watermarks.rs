@@ -18,7 +18,7 @@ impl CatalogStore {
     /// Such a log may be on a disk that is attached again later, and would then be replayed from its start. No row is counted twice,
     /// because the rows that were flushed from the log have all expired. Rows before `retention_cutoff_ms`, in Unix milliseconds, are past
     /// the retention.
-    pub async fn forget_flush_positions_of_departed_ingesters(
+    pub async fn forget_departed_ingesters(
         &self,
         tenant: &TenantId,
         state: &CatalogState,

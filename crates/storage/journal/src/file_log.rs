@@ -24,7 +24,7 @@ use ulid::Ulid;
 use crate::log::{LogId, LogStore, ReplayableLog, SegmentPutError, WritableLog, is_ingester_name};
 use crate::{JournalError, JournalMetrics};
 
-pub use faults::InjectedLogFileFaults;
+pub use faults::LogFileFaults;
 use reader::OldFileLog;
 use writer::{Command, Writer};
 
@@ -42,7 +42,7 @@ struct Shared {
     file_bytes: u64,
     clock: SharedClock,
     metrics: JournalMetrics,
-    faults: InjectedLogFileFaults,
+    faults: LogFileFaults,
 }
 
 impl FileLogStore {
@@ -53,7 +53,7 @@ impl FileLogStore {
         clock: SharedClock,
         metrics: JournalMetrics,
     ) -> Result<Self, JournalError> {
-        Self::open_with_faults(root, bytes_per_file, clock, metrics, InjectedLogFileFaults::default())
+        Self::open_with_faults(root, bytes_per_file, clock, metrics, LogFileFaults::default())
     }
 
     /// Opens a folder read-only and without locking it, so that segments can be read while the ingester that writes them is running. A
@@ -65,7 +65,7 @@ impl FileLogStore {
             file_bytes: 0,
             clock,
             metrics,
-            faults: InjectedLogFileFaults::default(),
+            faults: LogFileFaults::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -76,7 +76,7 @@ impl FileLogStore {
         file_bytes: u64,
         clock: SharedClock,
         metrics: JournalMetrics,
-        faults: InjectedLogFileFaults,
+        faults: LogFileFaults,
     ) -> Result<Self, JournalError> {
         folder::create_durable(root)?;
         let path = root.join("lock");

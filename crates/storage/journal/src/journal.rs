@@ -97,14 +97,14 @@ struct Shared {
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
-    late: Mutex<Option<LogSegmentConfirmedTooLate>>,
+    late: Mutex<Option<LateLogSegment>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
 /// A segment whose put succeeded, but too late to be trusted. Meanwhile, another process may have taken over the log, flushed it and
 /// deleted it without seeing this segment. Its rows are then not known to be safe, so its pushes have failed with [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
-pub struct LogSegmentConfirmedTooLate {
+pub struct LateLogSegment {
     /// Number of the segment.
     pub seq: u64,
     /// The segment's entries, in order.
@@ -307,9 +307,9 @@ impl Journal {
         }
     }
 
-    /// Returns the last segment if its put succeeded too late to be trusted (see [`LogSegmentConfirmedTooLate`]). The result is final after
+    /// Returns the last segment if its put succeeded too late to be trusted (see [`LateLogSegment`]). The result is final after
     /// [`close`](Self::close).
-    pub fn segment_confirmed_too_late(&self) -> Option<LogSegmentConfirmedTooLate> {
+    pub fn segment_confirmed_too_late(&self) -> Option<LateLogSegment> {
         self.shared.late.lock().clone()
     }
 

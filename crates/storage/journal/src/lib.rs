@@ -30,7 +30,7 @@ pub use combined::CombinedLogStore;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{DurableEntrySink, InMemoryEntryAttachment, Journal, LogSegmentConfirmedTooLate};
+pub use journal::{DurableEntrySink, InMemoryEntryAttachment, Journal, LateLogSegment};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::ObjectLogStore;

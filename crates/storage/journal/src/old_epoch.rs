@@ -10,7 +10,7 @@ use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
 /// A stored write-ahead log that is opened for reading, usually that of an earlier run of an ingester. After
-/// [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number), no process can append to it.
+/// [`seal`](Self::seal), no process can append to it.
 pub struct StoredLogReader {
     id: LogId,
     log: Box<dyn ReplayableLog>,
@@ -59,12 +59,12 @@ impl StoredLogReader {
     }
 
     /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments. Idempotent.
-    pub async fn seal_and_return_last_segment_number(&self) -> Result<u64, JournalError> {
+    pub async fn seal(&self) -> Result<u64, JournalError> {
         self.log.seal().await
     }
 
     /// Streams the segments with a number above `after_segment_number`, in order. Call
-    /// [`seal_and_return_last_segment_number`](Self::seal_and_return_last_segment_number) first.
+    /// [`seal`](Self::seal) first.
     ///
     /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless its
     /// rows are in blocks. The stream continues after both. [`JournalError::Vanished`] means that another process has flushed and deleted

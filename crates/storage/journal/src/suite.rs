@@ -86,7 +86,7 @@ pub async fn seal_log_and_read_segments(
     epoch: &StoredLogReader,
     after_segment_number: u64,
 ) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
-    epoch.seal_and_return_last_segment_number().await.unwrap();
+    epoch.seal().await.unwrap();
     epoch.read_segments_after(after_segment_number).await.unwrap().collect().await
 }
 
@@ -128,11 +128,7 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
     let half = applied[50].0;
     let rest: Vec<_> = applied.iter().filter(|(seq, _)| *seq > half).cloned().collect();
     assert_eq!(seal_log_and_read_entries(&epochs[0], half).await, rest);
-    assert_eq!(
-        epochs[0].seal_and_return_last_segment_number().await.unwrap(),
-        *seqs.last().unwrap(),
-        "sealing twice changes nothing"
-    );
+    assert_eq!(epochs[0].seal().await.unwrap(), *seqs.last().unwrap(), "sealing twice changes nothing");
     assert!(epochs[0].stored_bytes().await.unwrap() > 0);
     epochs[0].delete_and_report_if_fully_removed().await.unwrap();
     assert!(seal_log_and_read_segments(&epochs[0], 0).await.is_empty());
@@ -156,7 +152,7 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
     assert_eq!(seal_log_and_read_entries(crashed, 0).await, applied);
     next.close().await;
     for epoch in open_replayable_logs(&store, "one", None).await.unwrap() {
-        epoch.seal_and_return_last_segment_number().await.unwrap();
+        epoch.seal().await.unwrap();
         epoch.delete_and_report_if_fully_removed().await.unwrap();
     }
 }
@@ -183,7 +179,7 @@ async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn Log
     assert!(left.len() < 20, "covered segments are gone: {}", left.len());
     assert_eq!(left.last().unwrap(), &(last + 1, log_entry_from_text("a", "after")));
     for epoch in epochs {
-        epoch.seal_and_return_last_segment_number().await.unwrap();
+        epoch.seal().await.unwrap();
         epoch.delete_and_report_if_fully_removed().await.unwrap();
     }
 }
@@ -200,7 +196,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     drop(log);
     assert_eq!(store.ingesters().await.unwrap().iter().filter(|name| *name == "two").count(), 1);
     let old = StoredLogReader::open(&store, id.clone()).await.unwrap();
-    assert_eq!(old.seal_and_return_last_segment_number().await.unwrap(), 3);
+    assert_eq!(old.seal().await.unwrap(), 3);
     assert_eq!(seal_log_and_read_segments(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {
         // Open the log for writing a second time. This simulates a suspended ingester that has not noticed that another process has ended

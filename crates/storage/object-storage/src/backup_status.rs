@@ -24,15 +24,15 @@ pub struct BackupStatus {
     /// The worst case over all destinations and tenants. Its success time is that of the backup that has gone longest without a success,
     /// and its failure time is that of the most recent failure. Flamelake 0.3.0 reads and writes only these two times.
     #[serde(flatten)]
-    pub worst: LastBackupSuccessAndFailure,
+    pub worst: LastBackupTimes,
     /// The results by backup destination, and then by tenant.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub places: BTreeMap<String, BTreeMap<String, LastBackupSuccessAndFailure>>,
+    pub places: BTreeMap<String, BTreeMap<String, LastBackupTimes>>,
 }
 
 /// The last success and failure of the backups of one tenant to one destination. Times are in Unix milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastBackupSuccessAndFailure {
+pub struct LastBackupTimes {
     /// When the last successful run began.
     pub succeeded_at_ms: Option<i64>,
     /// When the last run ended, if it failed.
@@ -77,11 +77,9 @@ impl BackupStatus {
             let last = before.get(tenant).or(before.get(ALL_TENANTS_PLACEHOLDER));
             let last_success_ms = last.map_or(inherited_ms, |times| times.succeeded_at_ms);
             let times = match outcome {
-                BackupOutcome::Succeeded => {
-                    LastBackupSuccessAndFailure { succeeded_at_ms: Some(run.began_ms), failed_at_ms: None }
-                }
+                BackupOutcome::Succeeded => LastBackupTimes { succeeded_at_ms: Some(run.began_ms), failed_at_ms: None },
                 BackupOutcome::Failed => {
-                    LastBackupSuccessAndFailure { succeeded_at_ms: last_success_ms, failed_at_ms: Some(run.ended_ms) }
+                    LastBackupTimes { succeeded_at_ms: last_success_ms, failed_at_ms: Some(run.ended_ms) }
                 }
                 BackupOutcome::Retired => {
                     entries.remove(tenant);
@@ -96,7 +94,7 @@ impl BackupStatus {
 
         let all = || self.places.values().flat_map(BTreeMap::values);
         if all().next().is_some() || !before.is_empty() {
-            self.worst = LastBackupSuccessAndFailure {
+            self.worst = LastBackupTimes {
                 succeeded_at_ms: all().map(|times| times.succeeded_at_ms).min().flatten(),
                 failed_at_ms: all().filter_map(|times| times.failed_at_ms).max(),
             };

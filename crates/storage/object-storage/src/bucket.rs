@@ -73,21 +73,21 @@ pub struct StoredObjectMetadata {
 
 /// The dependencies of a bucket.
 #[derive(Clone, Debug)]
-pub struct BucketClockAndMetricsRegistry {
+pub struct BucketDependencies {
     /// The clock for timeouts and pauses.
     pub clock: SharedClock,
     /// The registry for request metrics.
     pub registry: Registry,
 }
 
-impl BucketClockAndMetricsRegistry {
+impl BucketDependencies {
     /// Uses the given clock and registry.
     pub fn new(clock: SharedClock, registry: &Registry) -> Self {
         Self { clock, registry: registry.clone() }
     }
 }
 
-impl Default for BucketClockAndMetricsRegistry {
+impl Default for BucketDependencies {
     /// Uses the system clock and a registry that is not exported.
     fn default() -> Self {
         Self { clock: SystemClock::shared(), registry: Registry::new() }
@@ -136,11 +136,11 @@ impl Bucket {
     /// Creates an empty bucket in memory, for tests and `storage.backend=in-memory`.
     pub fn in_memory() -> Self {
         let store = Arc::new(object_store::memory::InMemory::new());
-        Self::from_store(store, RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default())
+        Self::from_store(store, RetryPolicy::single_attempt(), BucketDependencies::default())
     }
 
     /// Wraps any store, such as a [faulty](crate::faulty) one.
-    pub fn from_store(store: Arc<dyn ObjectStore>, retry: RetryPolicy, deps: BucketClockAndMetricsRegistry) -> Self {
+    pub fn from_store(store: Arc<dyn ObjectStore>, retry: RetryPolicy, deps: BucketDependencies) -> Self {
         let metrics = Metrics::register(&deps.registry);
         Self {
             inner: Arc::new(Inner {
@@ -219,12 +219,12 @@ impl Bucket {
     }
 
     /// Marks the store as one that keeps deleted objects for some time, as Google Cloud Storage does.
-    pub fn mark_as_keeping_deleted_objects(self) -> Self {
+    pub fn with_soft_delete(self) -> Self {
         Self { inner: Arc::new(Inner { has_soft_delete: true, ..self.clone_inner() }) }
     }
 
     /// Returns a notice for users who need data to be deleted for good, if the store keeps deleted objects for some time.
-    pub fn notice_if_deleted_objects_are_kept(&self) -> Option<&'static str> {
+    pub fn soft_delete_notice(&self) -> Option<&'static str> {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
     }
 
@@ -322,7 +322,7 @@ impl Bucket {
     }
 
     /// Evicts an object from the local cache, after the caller found its bytes to be wrong. Returns false if there is no local cache.
-    pub async fn evict_from_local_cache_if_enabled(&self, key: &str, object_bytes: u64) -> bool {
+    pub async fn evict_from_local_cache(&self, key: &str, object_bytes: u64) -> bool {
         let Some(cache) = &self.inner.local_cache else { return false };
         cache.forget(key, object_bytes).await;
         true

@@ -31,7 +31,7 @@ pub mod suite;
 pub use bucket::arbiter::{PutIfAbsentArbiter, PutIfAbsentArbiterError};
 pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
 pub use bucket::upload::ObjectUpload;
-pub use bucket::{Bucket, BucketClockAndMetricsRegistry, PutOutcome, StoredObjectMetadata};
+pub use bucket::{Bucket, BucketDependencies, PutOutcome, StoredObjectMetadata};
 pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, StorageFaultInjectionConfig};
 pub use disk::FreeSpaceLevel;
 pub use error::StorageError;

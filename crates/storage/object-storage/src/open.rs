@@ -20,9 +20,7 @@ use crate::address_style::DetectedStyle;
 use crate::config::FilesystemConfig;
 use crate::disk::Disk;
 use crate::faulty::{FaultyStore, StorageFaults};
-use crate::{
-    Bucket, BucketClockAndMetricsRegistry, RetryPolicy, StorageConfig, StorageError, StorageFaultInjectionConfig,
-};
+use crate::{Bucket, BucketDependencies, RetryPolicy, StorageConfig, StorageError, StorageFaultInjectionConfig};
 
 /// A remote object store.
 trait Remote: ObjectStore + PaginatedListStore {}
@@ -32,7 +30,7 @@ impl<T: ObjectStore + PaginatedListStore> Remote for T {}
 impl Bucket {
     /// Opens the bucket that the configuration names. This sends no request, so call [`probe_put_if_absent`](Self::probe_put_if_absent)
     /// next.
-    pub fn open(config: &StorageConfig, deps: BucketClockAndMetricsRegistry) -> Result<Self, StorageError> {
+    pub fn open(config: &StorageConfig, deps: BucketDependencies) -> Result<Self, StorageError> {
         let retry = RetryPolicy {
             attempts_max: u32::try_from(config.attempts_max).unwrap_or(u32::MAX).max(1),
             attempt_timeout: config.request_timeout,
@@ -70,7 +68,7 @@ impl Bucket {
         let uploads = uploads.map(|store| store as Arc<dyn ObjectStore>);
         let pages = pages.map(|store| store as Arc<dyn PaginatedListStore>);
         let bucket = Self::from_store(store, retry, deps).with_uploads(uploads).with_pages(pages);
-        let bucket = if config.backend == "gcs" { bucket.mark_as_keeping_deleted_objects() } else { bucket };
+        let bucket = if config.backend == "gcs" { bucket.with_soft_delete() } else { bucket };
         let bucket = if config.backend == "azure" { bucket.with_possible_folders() } else { bucket };
         let FilesystemConfig { dir, reserve_bytes } = &config.filesystem;
         let bucket = if local { bucket.with_disk(Disk::new(dir.into(), reserve_bytes.0)) } else { bucket };
@@ -82,7 +80,7 @@ impl Bucket {
         let prefix = config.prefix.trim_matches('/');
         object_store::path::Path::parse(prefix).map_err(|error| unusable(format!("storage.prefix: {error}")))?;
         if config.backend != "filesystem" {
-            return Self::open(config, BucketClockAndMetricsRegistry::default()).map(drop);
+            return Self::open(config, BucketDependencies::default()).map(drop);
         }
         let folder = Path::new(&config.filesystem.dir);
         require("storage.filesystem.dir", &config.filesystem.dir)?;
@@ -98,11 +96,7 @@ impl Bucket {
 
     /// Opens a local folder as a bucket, and creates it if necessary. Objects are written under a temporary name, synced, and linked to the
     /// final name.
-    pub fn open_filesystem(
-        dir: &Path,
-        prefix: &str,
-        deps: BucketClockAndMetricsRegistry,
-    ) -> Result<Self, StorageError> {
+    pub fn open_filesystem(dir: &Path, prefix: &str, deps: BucketDependencies) -> Result<Self, StorageError> {
         Ok(Self::from_store(folder(dir)?, local_retry(), deps).with_layout(prefix, true))
     }
 }
@@ -218,7 +212,7 @@ mod tests {
     #[test]
     fn a_wrong_backend_is_named() {
         let config = StorageConfig { backend: "floppy".into(), ..StorageConfig::default() };
-        let error = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap_err();
+        let error = Bucket::open(&config, BucketDependencies::default()).unwrap_err();
         assert!(error.to_string().contains("floppy"), "{error}");
     }
 
@@ -227,11 +221,11 @@ mod tests {
         let mut config = StorageConfig { backend: "in-memory".into(), ..StorageConfig::default() };
         config.testing.storage_faults = "put b fail".to_owned();
         config.attempts_max = 1;
-        let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap();
+        let bucket = Bucket::open(&config, BucketDependencies::default()).unwrap();
         bucket.put("a", "1".into()).await.unwrap();
         bucket.put("b", "1".into()).await.unwrap_err();
         config.testing.storage_faults = "put b".to_owned();
-        let error = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap_err();
+        let error = Bucket::open(&config, BucketDependencies::default()).unwrap_err();
         assert!(error.to_string().contains("testing.storage-faults"), "{error}");
     }
 
@@ -287,7 +281,7 @@ mod tests {
     async fn a_store_that_asks_to_slow_down_costs_no_upload() {
         let (address, seen) = busy_s3(5);
         let config = StorageConfig { backend: "s3".into(), s3: s3_config(&address), ..StorageConfig::default() };
-        let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap();
+        let bucket = Bucket::open(&config, BucketDependencies::default()).unwrap();
         let mut upload = bucket.start_upload("merged").await.unwrap();
         upload.write("a part".into()).await.unwrap();
         upload.finish().await.unwrap();

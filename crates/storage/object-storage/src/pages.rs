@@ -52,7 +52,7 @@ mod tests {
     use object_store::memory::InMemory;
 
     use super::*;
-    use crate::{BucketClockAndMetricsRegistry, RetryPolicy};
+    use crate::{BucketDependencies, RetryPolicy};
 
     /// A store with ten pages that take a minute each. Every other page is empty, and the first request for the fourth page hangs.
     #[derive(Default)]
@@ -89,7 +89,7 @@ mod tests {
     async fn a_slow_listing_goes_on_where_it_was() {
         let pages = Arc::new(SlowStore::default());
         let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1), ..RetryPolicy::default() };
-        let bucket = Bucket::from_store(Arc::new(InMemory::new()), policy, BucketClockAndMetricsRegistry::default())
+        let bucket = Bucket::from_store(Arc::new(InMemory::new()), policy, BucketDependencies::default())
             .with_layout("deep", false)
             .with_pages(Some(Arc::clone(&pages) as Arc<dyn PaginatedListStore>));
         let keys: Vec<String> = bucket.list("log/").await.unwrap().into_iter().map(|entry| entry.key).collect();

@@ -11,7 +11,7 @@ use flamelake_block::sums::UsablePrecomputedSums;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolDetailLevel;
@@ -64,8 +64,8 @@ impl BlockReadPlan {
         let mut parts: Vec<u16> = admitted.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         let mut index = None;
         if !filter.selects_only_by_service() && needs != PartitionDataToRead::default() {
-            index = Some(reader.prefetch_series_and_profile_index(&parts, needs).boxed().await?);
-            let selected = select_series(&BlockViewOfSelectedPartitions::new(reader, &parts), &filter).await?;
+            index = Some(reader.prefetch_index(&parts, needs).boxed().await?);
+            let selected = select_series(&PartitionSubsetView::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         }
         Ok(Some(Self { parts, needs, index }))
@@ -109,17 +109,14 @@ impl BlockReadPlan {
     ) -> Result<([ReadAheadGuard; 2], SampleFetchPlan), ProfileSourceError> {
         let tables =
             async { Ok::<_, ProfileSourceError>(reader.read_ahead(partition_numbers, self.needs).boxed().await?) };
-        if self.index.is_none() && !reader.is_series_and_profile_index_cached(partition_numbers) {
+        if self.index.is_none() && !reader.is_index_cached(partition_numbers) {
             return Ok(([tables.await?, ReadAheadGuard::default()], SampleFetchPlan::default()));
         }
         // The table of profiles says where each profile's samples are stored. It is available now, so the byte ranges of the samples can be
         // computed. If the samples are too large to prefetch, the caller fetches them in several steps.
         let samples = async {
             let plan = self.locate_samples(reader, query, partition_numbers).await?;
-            let fits = plan
-                .first_partitions_within_byte_limit(reader, partition_numbers, READ_AHEAD_BYTES_MAX)
-                .boxed()
-                .await?
+            let fits = plan.partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
                 == partition_numbers;
             let ahead = if fits {
                 plan.fetch_uncached_samples(reader, partition_numbers).boxed().await?
@@ -151,7 +148,7 @@ impl BlockReadPlan {
         if sums.is_none() && !reader.needs_uncached_samples(partition_numbers, samples)? {
             return Ok(SampleFetchPlan::default());
         }
-        let selected = select_series(&BlockViewOfSelectedPartitions::new(reader, partition_numbers), &filter).await?;
+        let selected = select_series(&PartitionSubsetView::new(reader, partition_numbers), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
         if let Some(UsablePrecomputedSums::Stacks(cells)) = sums {
@@ -223,7 +220,7 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() }
         }
         PartialQuery::TimeSeries(_) => {
-            let samples = Some(SampleReadMode::Each(OptionalSampleColumnsToRead::default()));
+            let samples = Some(SampleReadMode::Each(OptionalSampleColumns::default()));
             PartitionDataToRead { profiles: true, symbols: functions, samples, ..PartitionDataToRead::default() }
         }
         PartialQuery::FunctionSeries(series) => {
@@ -237,7 +234,7 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             }
         }
         PartialQuery::Heatmap(heatmap) => {
-            let ids = SampleReadMode::Each(OptionalSampleColumnsToRead { spans: true, traces: true });
+            let ids = SampleReadMode::Each(OptionalSampleColumns { spans: true, traces: true });
             PartitionDataToRead {
                 profiles: true,
                 samples: (heatmap.kind == HeatmapDotKind::Span).then_some(ids),
@@ -257,12 +254,12 @@ fn samples(filter: &SampleFilter) -> SampleReadMode {
 }
 
 /// A view of a block that exposes only a subset of the block's partitions.
-pub struct BlockViewOfSelectedPartitions<'a> {
+pub struct PartitionSubsetView<'a> {
     block: &'a BlockReader,
     parts: &'a [u16],
 }
 
-impl std::fmt::Debug for BlockViewOfSelectedPartitions<'_> {
+impl std::fmt::Debug for PartitionSubsetView<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("BlockViewOfSelectedPartitions")
             .field("block", &self.source().name())
@@ -271,7 +268,7 @@ impl std::fmt::Debug for BlockViewOfSelectedPartitions<'_> {
     }
 }
 
-impl<'a> BlockViewOfSelectedPartitions<'a> {
+impl<'a> PartitionSubsetView<'a> {
     /// Creates a view of the partitions `partition_numbers`, which must be in ascending order.
     pub fn new(block: &'a BlockReader, partition_numbers: &'a [u16]) -> Self {
         Self { block, parts: partition_numbers }
@@ -283,7 +280,7 @@ impl<'a> BlockViewOfSelectedPartitions<'a> {
 }
 
 #[async_trait]
-impl ProfileSource for BlockViewOfSelectedPartitions<'_> {
+impl ProfileSource for PartitionSubsetView<'_> {
     fn name(&self) -> String {
         self.source().name()
     }
@@ -319,7 +316,7 @@ impl ProfileSource for BlockViewOfSelectedPartitions<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         self.source().samples(part, series, from, to, columns, sink).await

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError};
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TimestampNs};
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
@@ -47,7 +47,7 @@ impl ProfileSource for BlockReader {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         Ok(Self::read_sample_batches(self, block_part(part)?, series, from, to, columns, sink).await?)

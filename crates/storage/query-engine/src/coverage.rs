@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
 use flamelake_block::sums::{
-    ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind, QueryRangeInIntervals, UsablePrecomputedSums,
+    BucketedTimeRange, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind, UsablePrecomputedSums,
 };
 use flamelake_model::coverage::{
-    GroupByValues, PROCESS_POOL_LABEL, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
-    SampleSumsForGroupByValues, add_push, find_summary_index, merge_adjacent_summaries,
+    GroupByValues, GroupSampleSums, PROCESS_POOL_LABEL, ProcessPushTimesAndSums, PushTimesAndSums,
+    PushTimesAndSumsQuery, add_push, find_summary_index, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
@@ -143,8 +143,8 @@ impl<'a> Scan<'a> {
         Ok([pools, single])
     }
 
-    fn cells(&self) -> QueryRangeInIntervals {
-        QueryRangeInIntervals::new(self.filter.from, self.filter.to, self.query.cell_ms)
+    fn cells(&self) -> BucketedTimeRange {
+        BucketedTimeRange::new(self.filter.from, self.filter.to, self.query.cell_ms)
     }
 
     fn labels_of_process(&self, series: u32) -> Labels {
@@ -334,7 +334,7 @@ impl<'a> Scan<'a> {
         }
         for ((process, group), sums) in totals.sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
             let group: GroupByValues = group.into_iter().map(|value| value.map(str::to_owned)).collect();
-            self.processes[process].groups.push(SampleSumsForGroupByValues { group, sums });
+            self.processes[process].groups.push(GroupSampleSums { group, sums });
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
@@ -346,7 +346,7 @@ impl<'a> Scan<'a> {
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
 /// Adds up the totals of profiles, separately for each process and each combination of `group_by` label values (see
-/// [`SampleSumsForGroupByValues`]).
+/// [`GroupSampleSums`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -375,7 +375,7 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            SampleSumsForGroupByValues::sort_and_add_up_by_summary_index(sums);
+            GroupSampleSums::sort_and_merge_sums(sums);
         }
         self.points += sums.len() - known;
     }

@@ -11,8 +11,8 @@ use crate::process_filter::ProcessFilteredSource;
 use crate::select::SeriesFilter;
 use crate::tree::TreeReader;
 use crate::{
-    ProfileSource, ProfileSourceError, ResultCacheHandleForQuery, coverage, function_series, functions, heatmap,
-    labels, pprof, time_series,
+    ProfileSource, ProfileSourceError, QueryCacheHandle, coverage, function_series, functions, heatmap, labels, pprof,
+    time_series,
 };
 
 /// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
@@ -25,7 +25,7 @@ pub async fn execute(
     source: &dyn ProfileSource,
     query: &PartialQuery,
 ) -> Result<PartialResultWithStats, ProfileSourceError> {
-    execute_cached(source, query, &ResultCacheHandleForQuery::default()).await
+    execute_cached(source, query, &QueryCacheHandle::default()).await
 }
 
 /// Like [`execute`], but reuses and stores intermediate results in `cache`.
@@ -33,7 +33,7 @@ pub async fn execute(
 pub async fn execute_cached(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
 ) -> Result<PartialResultWithStats, ProfileSourceError> {
     // Wrap `source` in views that hide the rows with other span, trace or profile ids, and the rows of unselected processes. The code for
     // each kind of query then need not apply these filters.

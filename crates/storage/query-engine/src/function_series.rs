@@ -28,7 +28,7 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::stack_filter::{function_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
-use crate::{ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
+use crate::{ProfileSource, ProfileSourceError, QueryCacheHandle};
 
 /// Computes a time series for every selected function and every combination of `group_by` label values. For each combination, it also
 /// returns the total over all functions, from which callers calculate a function's share.
@@ -36,7 +36,7 @@ pub(crate) async fn query_function_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     series_query: &FunctionSeriesQuery,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
     stats: &mut QueryStats,
 ) -> Result<FunctionSeriesResult, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use flamelake_model::heatmap::{
-    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery,
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery,
 };
 use flamelake_model::query::{PartialQuery, QueryStats};
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
 
 use crate::bounds::check_dots;
@@ -23,7 +23,7 @@ pub(crate) async fn query_heatmap(
     query: &PartialQuery,
     heatmap_query: &HeatmapQuery,
     stats: &mut QueryStats,
-) -> Result<Vec<HeatmapDotsForGroupByValues>, ProfileSourceError> {
+) -> Result<Vec<HeatmapDotGroup>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let mut groups = Groups::new(heatmap_query);
     for partition in select_series(source, &filter).await? {
@@ -70,7 +70,7 @@ async fn spans(
     groups: &mut Groups<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), ProfileSourceError> {
-    let columns = OptionalSampleColumnsToRead { spans: true, traces: true };
+    let columns = OptionalSampleColumns { spans: true, traces: true };
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |batch: SampleBatch<'_>| {
             for profile in batch.profiles {
@@ -149,11 +149,11 @@ impl<'a> Groups<'a> {
         }
     }
 
-    fn finish(mut self) -> Vec<HeatmapDotsForGroupByValues> {
-        let mut groups: Vec<HeatmapDotsForGroupByValues> = self
+    fn finish(mut self) -> Vec<HeatmapDotGroup> {
+        let mut groups: Vec<HeatmapDotGroup> = self
             .groups
             .into_iter()
-            .map(|(group, at)| HeatmapDotsForGroupByValues {
+            .map(|(group, at)| HeatmapDotGroup {
                 group,
                 dots: std::mem::take(&mut self.dots[at]).into_values().collect(),
             })

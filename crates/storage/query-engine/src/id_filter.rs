@@ -8,14 +8,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::{SampleIdMatcher, SampleIds};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// The span and trace id columns. The id filter always reads both, regardless of the columns that the query requests.
-pub(crate) const ID_COLUMNS: OptionalSampleColumnsToRead = OptionalSampleColumnsToRead { spans: true, traces: true };
+pub(crate) const ID_COLUMNS: OptionalSampleColumns = OptionalSampleColumns { spans: true, traces: true };
 
 /// A view of a [`ProfileSource`] that has only the samples with a matching span, trace or profile id.
 pub(crate) struct IdFilteredSource<'a> {
@@ -111,14 +111,14 @@ impl ProfileSource for IdFilteredSource<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        _columns: OptionalSampleColumnsToRead,
+        _columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         let entries = self.source.series(part).await?;
         let mut narrow = |batch: SampleBatch<'_>| {
             let labels = &entries[batch.series as usize].labels;
             let matchers: Vec<&SampleIdMatcher> =
-                self.matchers.iter().filter(|one| one.must_test_each_sample_of_series(labels)).collect();
+                self.matchers.iter().filter(|one| one.needs_per_sample_check(labels)).collect();
             if matchers.is_empty() {
                 return sink(batch);
             }

@@ -7,9 +7,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
-use flamelake_model::service_list::{
-    derive_labels_from_service_and_profile_type, requested_labels_if_answerable_from_service_list,
-};
+use flamelake_model::service_list::{labels_from_service_and_type, service_list_query_labels};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_label_strings};
@@ -78,7 +76,7 @@ pub(crate) async fn query_label_sets(
 /// Whether a label query has to read the series, because the service name and profile types of each partition cannot answer it.
 pub(crate) fn needs_series(query: &PartialQuery) -> bool {
     let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
-    !is_hidden && requested_labels_if_answerable_from_service_list(query).is_none()
+    !is_hidden && service_list_query_labels(query).is_none()
 }
 
 async fn collect_strings(
@@ -121,7 +119,7 @@ fn summaries(
     let mut sets = BTreeSet::new();
     for partition in source.partitions().iter().filter(|partition| filter.may_match_partition(partition)) {
         for type_id in &partition.profile_types {
-            let set = derive_labels_from_service_and_profile_type(&partition.service_name, type_id, names);
+            let set = labels_from_service_and_type(&partition.service_name, type_id, names);
             if !set.is_empty() {
                 sets.insert(set);
             }

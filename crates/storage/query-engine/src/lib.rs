@@ -35,12 +35,12 @@ mod heatmap;
 mod merge;
 mod bounds;
 
-pub use block_plan::{BlockReadPlan, BlockViewOfSelectedPartitions, query_needs_symbols};
+pub use block_plan::{BlockReadPlan, PartitionSubsetView, query_needs_symbols};
 pub use execute::{execute, execute_cached};
 pub use merge::PartialAnswerMerger;
-pub use partition_sum::list_partitions_with_cached_sample_sums;
-pub use result_cache::{CacheKey, CacheableQueryResult, ResultCacheHandleForQuery, SharedQueryResultCache};
-pub use service_sum::{SummedSamplesOfService, SummedSamplesOfServiceBuilder};
+pub use partition_sum::partitions_with_cached_sums;
+pub use result_cache::{CacheKey, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
+pub use service_sum::{ServiceSampleSums, ServiceSampleSumsBuilder};
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
 };

@@ -22,7 +22,7 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
+use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
 
 /// The values of the samples that a query selects in one partition, added up by call path. Only samples with a positive value count.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl CacheableQueryResult for PartitionSum {
 /// Adds up the samples that one query selects in each partition of a block or an ingester's memory. It reuses cached sums where possible.
 pub(crate) struct PartitionSumReader<'a> {
     source: &'a dyn ProfileSource,
-    cache: &'a ResultCacheHandleForQuery,
+    cache: &'a QueryCacheHandle,
     series_filter: SeriesFilter<'a>,
     filter: &'a SampleFilter,
     /// Whether the query filters by span, trace or profile id. Such queries are rarely repeated, so their sums are not cached.
@@ -59,7 +59,7 @@ impl<'a> PartitionSumReader<'a> {
     pub(crate) fn new(
         source: &'a dyn ProfileSource,
         query: &'a PartialQuery,
-        cache: &'a ResultCacheHandleForQuery,
+        cache: &'a QueryCacheHandle,
     ) -> Option<Self> {
         let filter = match query {
             PartialQuery::Tree { filter, .. }
@@ -77,7 +77,7 @@ impl<'a> PartitionSumReader<'a> {
         source: &'a dyn ProfileSource,
         query: &'a PartialQuery,
         filter: &'a SampleFilter,
-        cache: &'a ResultCacheHandleForQuery,
+        cache: &'a QueryCacheHandle,
     ) -> Self {
         let has_id_matchers = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
         let selects_ids = has_id_matchers || !RowFilter::new(filter).accepts_all();
@@ -189,10 +189,10 @@ impl<'a> PartitionSumReader<'a> {
 /// # Errors
 /// Fails like [`execute`](crate::execute()).
 #[boxed]
-pub async fn list_partitions_with_cached_sample_sums(
+pub async fn partitions_with_cached_sums(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
 ) -> Result<Vec<u32>, ProfileSourceError> {
     let mut summed = Vec::new();
     let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::process::ProcessFilter;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{TimestampMs, TimestampNs};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
@@ -80,7 +80,7 @@ impl ProfileSource for ProcessFilteredSource<'_> {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         for ((from, to), series) in self.plan(part, series, from, to).await? {

@@ -75,7 +75,7 @@ pub struct SharedQueryResultCache(Arc<Mutex<Entries>>);
 
 /// One query's handle to a [`SharedQueryResultCache`]. The default handle caches nothing. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
-pub struct ResultCacheHandleForQuery {
+pub struct QueryCacheHandle {
     access: Option<Access>,
     counts: Arc<SumCounts>,
 }
@@ -145,14 +145,14 @@ impl SharedQueryResultCache {
 
     /// Returns the cache handle for a new query of `tenant`, and drops the entries that have been idle for too long. `monotonic_now` is a
     /// monotonic time.
-    pub fn begin_query(&self, tenant: &TenantId, monotonic_now: Duration) -> ResultCacheHandleForQuery {
+    pub fn begin_query(&self, tenant: &TenantId, monotonic_now: Duration) -> QueryCacheHandle {
         let mut entries = self.0.lock();
         let expired = entries.expire(monotonic_now);
         let access = Access { cache: self.clone(), tenant: tenant.clone(), began: entries.uses, now: monotonic_now };
         // Freeing large values takes time, so release the lock first.
         drop(entries);
         drop(expired);
-        ResultCacheHandleForQuery { access: Some(access), counts: Arc::default() }
+        QueryCacheHandle { access: Some(access), counts: Arc::default() }
     }
 
     /// Drops all entries of a tenant.
@@ -168,7 +168,7 @@ impl SharedQueryResultCache {
     }
 }
 
-impl ResultCacheHandleForQuery {
+impl QueryCacheHandle {
     /// Returns the cached value of type `T` for `key`, and marks it as recently used.
     pub fn get<T: CacheableQueryResult>(&self, key: CacheKey) -> Option<Arc<T>> {
         let Access { cache, tenant, now, .. } = self.access.as_ref()?;

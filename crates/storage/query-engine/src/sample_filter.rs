@@ -2,7 +2,7 @@
 
 use flamelake_model::ProfileId;
 use flamelake_model::query::SampleFilter;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 
 /// The profile, span and trace ids of a [`SampleFilter`], sorted for binary search. The filter's condition on the call path is not part of
 /// this type, and is tested per stack.
@@ -22,8 +22,8 @@ impl RowFilter {
     }
 
     /// Returns the optional columns that the filter needs.
-    pub(crate) fn columns(&self) -> OptionalSampleColumnsToRead {
-        OptionalSampleColumnsToRead { spans: !self.spans.is_empty(), traces: !self.traces.is_empty() }
+    pub(crate) fn columns(&self) -> OptionalSampleColumns {
+        OptionalSampleColumns { spans: !self.spans.is_empty(), traces: !self.traces.is_empty() }
     }
 
     /// Whether the profile passes the filter.

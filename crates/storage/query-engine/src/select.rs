@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{QueryRangeInIntervals, UsablePrecomputedSums};
+use flamelake_block::sums::{BucketedTimeRange, UsablePrecomputedSums};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
@@ -73,7 +73,7 @@ impl<'a> SeriesFilter<'a> {
         self.type_id
             .as_ref()
             .filter(|_| !self.stripped && SampleIdMatcher::from_selector(&self.selection.selector).is_empty())?;
-        let cells = |cell_ms: i64| QueryRangeInIntervals::new(self.from, self.to, cell_ms);
+        let cells = |cell_ms: i64| BucketedTimeRange::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
         };

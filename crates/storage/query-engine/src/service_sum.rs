@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use flamelake_model::query::{
     PartialQuery, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, SampleFilter,
 };
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
@@ -23,13 +23,11 @@ use crate::process_filter::ProcessFilteredSource;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{
-    CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceError, ResultCacheHandleForQuery, execute_cached,
-};
+use crate::{CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceError, QueryCacheHandle, execute_cached};
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
-pub struct SummedSamplesOfService {
+pub struct ServiceSampleSums {
     series: Arc<[SeriesLabelsAndTimeRange]>,
     symbols: SymbolSnapshot,
     stacks: Vec<u32>,
@@ -38,9 +36,9 @@ pub struct SummedSamplesOfService {
     stats: QueryStats,
 }
 
-/// Builds a [`SummedSamplesOfService`]. Several tasks may add their blocks at the same time.
+/// Builds a [`ServiceSampleSums`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
-pub struct SummedSamplesOfServiceBuilder {
+pub struct ServiceSampleSumsBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<PartialQuery>,
     series: Arc<[SeriesLabelsAndTimeRange]>,
@@ -59,7 +57,7 @@ struct GrowingSum {
     is_rest: bool,
 }
 
-impl SummedSamplesOfServiceBuilder {
+impl ServiceSampleSumsBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
     /// if the query needs more detail than one total value per stack. Also returns `None` if other queries are unlikely to reuse the
     /// result.
@@ -111,11 +109,11 @@ impl SummedSamplesOfServiceBuilder {
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     #[boxed]
-    pub async fn add_samples_and_return_full_sums(
+    pub async fn add_samples(
         &self,
         source: &dyn ProfileSource,
         query: &PartialQuery,
-    ) -> Result<Vec<SummedSamplesOfService>, ProfileSourceError> {
+    ) -> Result<Vec<ServiceSampleSums>, ProfileSourceError> {
         let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
@@ -137,7 +135,7 @@ impl SummedSamplesOfServiceBuilder {
         symbols: &dyn SymbolSource,
         mut values: Vec<(u32, i64)>,
         read: &QueryStats,
-    ) -> Option<SummedSamplesOfService> {
+    ) -> Option<ServiceSampleSums> {
         let mut growing = self.growing.lock();
         growing.symbols.import_stacks_ignoring_build_ids(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
@@ -152,8 +150,8 @@ impl SummedSamplesOfServiceBuilder {
     }
 
     /// Returns the summed samples, and true if they include everything that was added. The flag is false if
-    /// [`Self::add_samples_and_return_full_sums`] reached the memory limit, and has already returned some of the sums.
-    pub fn finish_and_report_if_complete(&self) -> (SummedSamplesOfService, bool) {
+    /// [`Self::add_samples`] reached the memory limit, and has already returned some of the sums.
+    pub fn finish(&self) -> (ServiceSampleSums, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
         (growing.freeze(&self.series), is_whole)
@@ -165,7 +163,7 @@ impl GrowingSum {
         self.symbols.memory_bytes() + size_of_val(&self.sums[..])
     }
 
-    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> SummedSamplesOfService {
+    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> ServiceSampleSums {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
@@ -179,7 +177,7 @@ impl GrowingSum {
         }
         stacks.shrink_to_fit();
         values.shrink_to_fit();
-        SummedSamplesOfService {
+        ServiceSampleSums {
             series: Arc::clone(series),
             symbols: self.symbols.snapshot(),
             stacks,
@@ -189,16 +187,16 @@ impl GrowingSum {
     }
 }
 
-impl SummedSamplesOfService {
+impl ServiceSampleSums {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`SummedSamplesOfServiceBuilder::new`].
+    /// that was passed to [`ServiceSampleSumsBuilder::new`].
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     pub async fn run_query(
         &self,
         query: &PartialQuery,
-        cache: &ResultCacheHandleForQuery,
+        cache: &QueryCacheHandle,
     ) -> Result<PartialResultWithStats, ProfileSourceError> {
         let mut query = query.clone();
         query.selection_mut().selector = Selector::all();
@@ -219,7 +217,7 @@ impl SummedSamplesOfService {
     }
 }
 
-impl CacheableQueryResult for SummedSamplesOfService {
+impl CacheableQueryResult for ServiceSampleSums {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
@@ -228,7 +226,7 @@ impl CacheableQueryResult for SummedSamplesOfService {
 /// These methods ignore their time range arguments. The summed samples appear as a single profile, which is in the time range of every
 /// query that runs on them.
 #[async_trait]
-impl ProfileSource for SummedSamplesOfService {
+impl ProfileSource for ServiceSampleSums {
     fn name(&self) -> String {
         "the sum of a service".to_owned()
     }
@@ -268,7 +266,7 @@ impl ProfileSource for SummedSamplesOfService {
         _: &[u32],
         _: TimestampNs,
         _: TimestampNs,
-        _: OptionalSampleColumnsToRead,
+        _: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         let profiles = &self.profile();

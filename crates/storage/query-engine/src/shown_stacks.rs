@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::top_k::HeaviestNodesOfOneServer;
+use flamelake_model::top_k::LocalTopK;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
@@ -24,7 +24,7 @@ pub(crate) struct TruncatedStacks {
 }
 
 impl<'a> KeptCallPaths<'a> {
-    pub(crate) fn new(list: &'a HeaviestNodesOfOneServer) -> Self {
+    pub(crate) fn new(list: &'a LocalTopK) -> Self {
         let nodes = list.nodes().iter().zip(0..).skip(1);
         Self(nodes.map(|(node, at)| ((node.parent, list.names()[node.name as usize].as_str()), at)).collect())
     }

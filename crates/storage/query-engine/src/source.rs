@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_block::meta::Ulid;
 pub use flamelake_block::reader::BlockReader;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetailLevel;
@@ -93,7 +93,7 @@ pub trait ProfileSource: Send + Sync {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError>;
     /// Passes samples to a caller that only adds them up by stack. Unlike `samples`, it omits span and trace ids. It may also pass a rollup
@@ -106,7 +106,7 @@ pub trait ProfileSource: Send + Sync {
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
-        self.samples(part, series, from, to, OptionalSampleColumnsToRead::default(), sink).await
+        self.samples(part, series, from, to, OptionalSampleColumns::default(), sink).await
     }
     /// Returns the underlying block, if queries may use its [precomputed sums](flamelake_block::sums). A view that hides some rows returns
     /// `None`, because those sums would include the hidden rows.

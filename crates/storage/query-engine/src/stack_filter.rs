@@ -14,7 +14,7 @@ use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolDetailLevel, SymbolSource};
 
 use crate::select::SelectedPartition;
-use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
+use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
 
 /// Estimated memory per function node, including its share of the stacks and names.
 const NODE_BYTES: usize = 12;
@@ -47,7 +47,7 @@ pub(crate) async fn function_tree(
     partition: &SelectedPartition,
     filter: &SampleFilter,
     needs_names: bool,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
 ) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
     let Some(stacks) = &filter.stacks else {
         return source.symbols(partition.part, SymbolDetailLevel::Functions).await;
@@ -73,7 +73,7 @@ pub(crate) async fn function_tree(
 }
 
 /// Returns symbols that have a call trie. That is `symbols` itself if it has one, and otherwise a cached or newly built copy.
-pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &ResultCacheHandleForQuery) -> Arc<dyn SymbolSource> {
+pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &ResultCacheHandl
 /// Returns `None` if the symbols already have that tree, or if a new one could not be cached.
 pub(crate) fn older_stacks_with_trie(
     symbols: &dyn SymbolSource,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
 ) -> Option<Arc<dyn SymbolSource>> {
     symbols.table_id().filter(|_| symbols.trie().is_none())?;
     let stacks = symbols.stack_count();
@@ -91,11 +91,7 @@ pub(crate) fn older_stacks_with_trie(
     cache.can_hold(nodes * NODE_BYTES).then(|| copy_with_trie(symbols, stacks - stacks / GROWTH_SHARE, cache))
 }
 
-fn copy_with_trie(
-    symbols: &dyn SymbolSource,
-    stacks_min: u32,
-    cache: &ResultCacheHandleForQuery,
-) -> Arc<dyn SymbolSource> {
+fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
     let key = symbols.table_id().map(|id| CacheKey::from_inputs(&id));
     let known = key.and_then(|key| cache.get::<FilteredSymbols>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() >= stacks_min) {

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
-use flamelake_block::sums::QueryRangeInIntervals;
+use flamelake_block::sums::BucketedTimeRange;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::{QueryStats, SampleFilter};
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
@@ -211,20 +211,15 @@ pub(crate) async fn read_samples(
     series: &[u32],
     filter: &SeriesFilter<'_>,
     range: RangeInclusive<TimestampNs>,
-    columns: Option<OptionalSampleColumnsToRead>,
+    columns: Option<OptionalSampleColumns>,
     sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
 ) -> Result<(), ProfileSourceError> {
     let (from, to) = range.into_inner();
     // Read the precomputed sums of the whole service first. `gaps` are the parts of the time range that they do not cover.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
-            Box::pin(block.read_service_rollups(
-                part as u16,
-                *first,
-                QueryRangeInIntervals::new(from, to, i64::MAX),
-                sink,
-            ))
-            .await?
+            Box::pin(block.read_service_rollups(part as u16, *first, BucketedTimeRange::new(from, to, i64::MAX), sink))
+                .await?
         }
         _ => vec![(from, to)],
     };

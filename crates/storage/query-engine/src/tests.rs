@@ -10,7 +10,7 @@ mod stack_filter;
 
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
 use flamelake_model::query::{
     ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult, PartialResultWithStats,
     PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
@@ -394,7 +394,7 @@ fn dots(profiles: &[TestProfile], kind: HeatmapDotKind, group_by: &[&str]) -> Ve
         let pod = dot.labels.get("pod").unwrap_or("-");
         format!(" {}#{}/{}/{}={}{pod}", key.time.to_ms(), key.profile_id.0[15], key.span_id, key.trace_id[0], dot.value)
     };
-    let line = |group: &HeatmapDotsForGroupByValues| {
+    let line = |group: &HeatmapDotGroup| {
         let values: Vec<&str> = group.group.iter().map(|value| value.as_deref().unwrap_or("-")).collect();
         format!("{}:{}", values.join(","), group.dots.iter().map(dot).collect::<String>())
     };

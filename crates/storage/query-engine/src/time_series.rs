@@ -23,7 +23,7 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
-use crate::{ProfileSource, ProfileSourceError, ResultCacheHandleForQuery};
+use crate::{ProfileSource, ProfileSourceError, QueryCacheHandle};
 use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one time series for each combination of `group_by` label values, sorted by those values.
@@ -31,7 +31,7 @@ pub(crate) async fn query_time_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     series_query: &TimeSeriesQuery,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
     stats: &mut QueryStats,
 ) -> Result<Vec<PartialTimeSeries>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
@@ -74,7 +74,7 @@ async fn sum_samples(
     partition: &SelectedPartition,
     filter: &SeriesFilter<'_>,
     sample_filter: &SampleFilter,
-    cache: &ResultCacheHandleForQuery,
+    cache: &QueryCacheHandle,
     buckets: &mut Buckets<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), ProfileSourceError> {

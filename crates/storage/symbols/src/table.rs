@@ -113,7 +113,7 @@ impl SymbolTable {
 
     /// Returns the build ids of the binaries that have unsymbolised locations (addresses without a function), exactly as the profiles
     /// spelled them. There are at most [`UNSYMBOLISED_BUILD_IDS_MAX`].
-    pub fn build_ids_of_unsymbolised_binaries(&self) -> impl Iterator<Item = &str> {
+    pub fn unsymbolised_build_ids(&self) -> impl Iterator<Item = &str> {
         self.index.native_build_ids.iter().map(|id| self.rows.string(*id))
     }
 

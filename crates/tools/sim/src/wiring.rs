@@ -13,7 +13,7 @@ use flamelake_distributor::{DistributorCount, IngesterRouter, IngesterRouterDeps
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_querier::{Querier, QuerierConfig, QuerierDeps};
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
 use flamelake_rpc::TenancyMode;
@@ -82,8 +82,7 @@ impl ProcessContext {
             attempt_timeout: Duration::from_millis(900),
             ..RetryPolicy::default()
         };
-        let bucket =
-            Bucket::from_store(store, retry, BucketClockAndMetricsRegistry::new(Arc::clone(&self.clock), &registry));
+        let bucket = Bucket::from_store(store, retry, BucketDependencies::new(Arc::clone(&self.clock), &registry));
         let config = CatalogConfig {
             delete_delay: DELETE_DELAY,
             orphan_grace: ORPHAN_GRACE,
@@ -265,7 +264,7 @@ impl ProcessContext {
             tokio::select! {
                 biased;
                 ending = stop => cluster.set_should_leave_ring_at_shutdown(ending == Ok(ShutdownMode::Leave)),
-                () = cluster.wait_until_member_id_is_taken_over() => why = "another process took over its id",
+                () = cluster.wait_for_id_takeover() => why = "another process took over its id",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::ProfileId;
 use flamelake_model::label_name;
 use flamelake_pprof::frame::{
-    Function, Line, Location, Mapping, ProfileFrame, SampleRangeWithEqualLabels, StringTable, ValueType,
+    Function, LabelledSampleRange, Line, Location, Mapping, ProfileFrame, StringTable, ValueType,
 };
 
 /// Builds a profile frame for one service. Each call of [`start_series`](Self::start_series) starts a new group of samples with its own
@@ -187,7 +187,7 @@ impl Assembler {
                 traces.push(trace);
             }
             let labels = labels.iter().map(|(n, v)| (self.string(n), self.string(v))).collect();
-            groups.push(SampleRangeWithEqualLabels { labels, samples_start, samples_end: stacks.len() as u32 });
+            groups.push(LabelledSampleRange { labels, samples_start, samples_end: stacks.len() as u32 });
         }
         if spans.iter().all(|span| *span == 0) {
             spans.clear();
@@ -295,7 +295,7 @@ mod tests {
             .folded_stacks("a;b 4")
             .build();
         assert_eq!(frame.groups.len(), 2);
-        let pod = |group: &SampleRangeWithEqualLabels| {
+        let pod = |group: &LabelledSampleRange| {
             let (_, value) = group.labels.iter().find(|(n, _)| frame.strings.get(*n) == "pod").unwrap();
             frame.strings.get(*value).to_owned()
         };

@@ -3,7 +3,7 @@
 //!
 //! A comparison keeps facts and estimates apart. The change of the total cost is measured. The change of the *workload* (how many requests
 //! or jobs ran, `work` in the code) is estimated, and can be unknown. Each function's cost is divided by its workload, and then tested for
-//! a significant change. The result is a pure function of the [`BaselineOrCandidateCosts`] of both sides and of their [`ComparisonTable`].
+//! a significant change. The result is a pure function of the [`ProfileSetCosts`] of both sides and of their [`ComparisonTable`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
@@ -24,16 +24,16 @@ mod summary;
 mod markdown;
 mod picture;
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::{BaselineOrCandidateCosts, ComparisonRequestProperties, ProcessCost};
+pub use self::observations::{ComparisonRequestProperties, ProcessCost, ProfileSetCosts};
 pub use self::outcome::{ExcessiveSlowdown, SlowdownCheckOutcome};
 pub use self::result::{
-    AmbiguousRequestCostGrowth, BaselineOrCandidateTotals, Comparison, CostChangeAtEqualWork, CostGrowthUpperBound,
+    AmbiguousRequestCostGrowth, Comparison, CostChangeAtEqualWork, CostGrowthUpperBound,
     CostlierFunctionWithoutRegression, EstimatedRequestCountChange, FunctionCostChange, FunctionSharesOfTotalCost,
-    RegressedFunction, RegressionVerdictOnCandidate, SuspectedRegression, UntestedFunction,
+    ProfileSetTotals, RegressedFunction, RegressionVerdict, SuspectedRegression, UntestedFunction,
 };
 use self::review::{Review, is_release, prepare_contrast};
 use self::summary::WORK_NOTED;
@@ -52,7 +52,7 @@ pub use crate::judge::own_code::ApplicationFunctions;
 pub use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::judge::significance::TestResult;
 use crate::judge::subject::MeasuredResource;
-pub use crate::percent::format_change;
+pub use crate::percent::format_percent_change;
 use crate::percent::{format_percent, sign};
 use crate::reading::{AggregationMethod, QueryResultCaveat};
 
@@ -72,7 +72,7 @@ const MACHINE_ERRORS: f64 = 3.0;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ProfileComparisonOptions {
     /// Selects which cost of each function is compared: its self cost, or its total cost including callees.
-    pub by: SelfOrTotalValue,
+    pub by: SelfOrTotal,
     /// The confidence level, between 0 and 1. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
     /// The smallest change of a function's cost that is reported, as a fraction of the baseline's total cost. It applies after the
@@ -90,7 +90,7 @@ pub struct ProfileComparisonOptions {
 impl Default for ProfileComparisonOptions {
     fn default() -> Self {
         Self {
-            by: SelfOrTotalValue::Own,
+            by: SelfOrTotal::Own,
             confidence: 0.95,
             change_min: 0.0,
             limit: 50,
@@ -102,8 +102,8 @@ impl Default for ProfileComparisonOptions {
 
 /// Compares the profiles before a change (the baseline, `baseline_and_candidate[0]`) with those after it (the candidate,
 /// `baseline_and_candidate[1]`).
-pub fn compare_baseline_with_candidate(
-    baseline_and_candidate: [&BaselineOrCandidateCosts; 2],
+pub fn compare_profile_sets(
+    baseline_and_candidate: [&ProfileSetCosts; 2],
     table: &ComparisonTable,
     setup: &ComparisonRequestProperties,
     options: &ProfileComparisonOptions,
@@ -176,7 +176,7 @@ struct DataShape {
 }
 
 impl DataShape {
-    fn of(sides: [&BaselineOrCandidateCosts; 2], table: &ComparisonTable, found: &Comparison) -> Self {
+    fn of(sides: [&ProfileSetCosts; 2], table: &ComparisonTable, found: &Comparison) -> Self {
         let is_state = found.baseline.reading.measure == AggregationMethod::Average;
         let is_testable = explain_too_few(sides, table, found.same_load).is_none();
         let are_runs = sides.iter().all(|side| side.has_runs());
@@ -245,7 +245,7 @@ fn add_up_changes(tests: &[FunctionTests; 2], found: &Comparison) -> f64 {
     // A regression can be spread over many callees, each with a change that is too small to detect. The sum of significant changes then
     // misses it. So if a regression is reported, the result must be at least as large as its growth.
     growth = growth.max(found.release.as_ref().map_or(0.0, |release| release.growth));
-    if found.by == SelfOrTotalValue::Total {
+    if found.by == SelfOrTotal::Total {
         growth = changes(TOTAL).fold(growth, f64::max);
         saving = changes(TOTAL).fold(saving, f64::min);
     }
@@ -258,7 +258,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
         let text = format!(
             "Most functions changed alike, by {}. The runs differ as much among themselves, so that is taken as the speed of the \
              machine, and does not count for a single function.",
-            format_change(speed)
+            format_percent_change(speed)
         );
         found.notes.push(QueryResultCaveat::new("machine_speed", text));
     }
@@ -280,7 +280,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
             "Some kinds of requests or jobs became more frequent than others, which moved {} of the cost. \
              That does not count as slower code. It explains {} in {:?}.",
             format_percent(moved),
-            format_change(estimate.growth / mean - 1.0),
+            format_percent_change(estimate.growth / mean - 1.0),
             work.name(estimate).replace('"', "'")
         );
         found.notes.push(QueryResultCaveat::new("mix_changed", text));
@@ -341,14 +341,14 @@ impl RowWriter<'_> {
         all.sort_by(order);
         let to_shares = |estimate: Estimate| FunctionSharesOfTotalCost {
             function: self.work.name(estimate),
-            own: self.shares(estimate, SelfOrTotalValue::Own),
-            total: self.shares(estimate, SelfOrTotalValue::Total),
+            own: self.shares(estimate, SelfOrTotal::Own),
+            total: self.shares(estimate, SelfOrTotal::Total),
             same_work: self.to_same_work(estimate),
         };
         all.into_iter().take(self.options.limit).map(to_shares).collect()
     }
 
-    fn shares(&self, estimate: Estimate, by: SelfOrTotalValue) -> [f64; 2] {
+    fn shares(&self, estimate: Estimate, by: SelfOrTotal) -> [f64; 2] {
         self.work.table.functions[estimate.function].1[position(by)].shares.map(round)
     }
 

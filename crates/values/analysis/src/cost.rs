@@ -30,7 +30,7 @@ impl SampleCost {
     }
 
     /// Converts the cost to a [`CostWithShareOfTotal`], which includes its share of `total_cost`.
-    pub fn to_amount_with_share(self, total_cost: &AggregatedProfileValue) -> CostWithShareOfTotal {
+    pub fn with_share_of(self, total_cost: &AggregatedProfileValue) -> CostWithShareOfTotal {
         CostWithShareOfTotal::new(self.sum, self.value, total_cost)
     }
 }

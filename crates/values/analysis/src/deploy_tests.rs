@@ -11,8 +11,8 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    BaselineOrCandidateCosts, Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable,
-    ProcessCost, ProfileComparisonOptions, TIME_SLICES_MAX, compare_baseline_with_candidate,
+    Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProcessCost,
+    ProfileComparisonOptions, ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_recording};
@@ -135,10 +135,10 @@ impl Deploy {
             }
         }
         let sides = [0, 1].map(|side| self.observe(side, &selected[side]));
-        compare_baseline_with_candidate(sides.each_ref(), &table, &setup, &ProfileComparisonOptions::default())
+        compare_profile_sets(sides.each_ref(), &table, &setup, &ProfileComparisonOptions::default())
     }
 
-    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> BaselineOrCandidateCosts {
+    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ProfileSetCosts {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
             let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
             let sum = levels.iter().sum();
@@ -159,7 +159,7 @@ impl Deploy {
             together: sum / 1e9 / seconds,
             ..AggregatedProfileValue::default()
         };
-        BaselineOrCandidateCosts { reading: Some(reading), processes, ..BaselineOrCandidateCosts::default() }
+        ProfileSetCosts { reading: Some(reading), processes, ..ProfileSetCosts::default() }
     }
 
     fn to_point(&self, cell: &[RecordedProfile]) -> ProcessUsagePoint {
@@ -253,7 +253,7 @@ fn own_code_is_named_and_the_library_explains_it() {
         let deploy = Deploy { weight: 10.0, ..Deploy::cut(fault, [MINUTES; 2], 8, 0) };
         let findings = deploy.watch();
         let [finding] = &findings[..] else { panic!("{fault} must have one finding: {findings:?}") };
-        let (_, text) = finding.compute_growth_and_description(MeasuredResource::Cpu, 0.0);
+        let (_, text) = finding.growth_and_summary(MeasuredResource::Cpu, 0.0);
         assert!(text.starts_with(function) && text.contains("for all pods") && text.contains(library), "{text}");
         assert!(
             finding.basis.starts_with("Measured per pod: ") && finding.basis.ends_with("with 2 pods."),

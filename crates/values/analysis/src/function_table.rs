@@ -4,7 +4,7 @@ mod lines;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult, SelfOrTotalValue};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult, SelfOrTotal};
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 
@@ -74,15 +74,15 @@ impl FunctionCostTable {
     pub fn rank_functions(
         &self,
         selector: &FunctionSelector,
-        rank_by: SelfOrTotalValue,
+        rank_by: SelfOrTotal,
         max_rows: usize,
         total_cost: &AggregatedProfileValue,
     ) -> Ranking<FunctionRow> {
         let mut ranked: Vec<(&String, &SelfAndTotalCost)> =
             self.costs.iter().filter(|(name, _)| selector.matches(name)).collect();
         let key = |costs: &SelfAndTotalCost| match rank_by {
-            SelfOrTotalValue::Own => (costs.own.value, costs.total.value),
-            SelfOrTotalValue::Total => (costs.total.value, costs.own.value),
+            SelfOrTotal::Own => (costs.own.value, costs.total.value),
+            SelfOrTotal::Total => (costs.total.value, costs.own.value),
         };
         let order = |(name, one): &(&String, &SelfAndTotalCost), (other_name, other): &(&String, &SelfAndTotalCost)| {
             let one = key(one);
@@ -97,8 +97,8 @@ impl FunctionCostTable {
         ranked.sort_unstable_by(order);
         let row = |(name, costs): &(&String, &SelfAndTotalCost)| FunctionRow {
             function: (*name).clone(),
-            own: costs.own.to_amount_with_share(total_cost),
-            total: costs.total.to_amount_with_share(total_cost),
+            own: costs.own.with_share_of(total_cost),
+            total: costs.total.with_share_of(total_cost),
             ..FunctionRow::default()
         };
         Ranking { rows: ranked.iter().map(row).collect(), found }
@@ -115,7 +115,7 @@ impl FunctionCostTable {
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(name, cost): &(&str, SampleCost)| PackageRow {
             package: (*name).to_owned(),
-            own: cost.to_amount_with_share(total_cost),
+            own: cost.with_share_of(total_cost),
             services: 0,
         };
         Ranking { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
@@ -136,7 +136,7 @@ impl FunctionCostTable {
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(binary, cost): (&str, SampleCost)| BinaryWithoutSymbolsRow {
             binary: binary.to_owned(),
-            own: cost.to_amount_with_share(total_cost),
+            own: cost.with_share_of(total_cost),
             command: format!("flamelake debuginfo upload {}", quote_for_shell(&format!("./{binary}"))),
         };
         ranked.into_iter().take(BINARIES_MAX).map(row).collect()
@@ -179,14 +179,14 @@ pub fn add_service_counts_to_rows(
 #[cfg(test)]
 mod tests {
     use flamelake_model::TimestampMs;
-    use flamelake_model::function_series::{FunctionPoint, TimeSeriesOfFunction};
+    use flamelake_model::function_series::{FunctionPoint, FunctionTimeSeries};
 
     use super::*;
     use crate::report::tests::cores;
 
     /// Builds a series from entries of service, function, own sum and total.
     fn part(functions: &[(&str, &str, i64, i64)]) -> FunctionSeriesResult {
-        let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| TimeSeriesOfFunction {
+        let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| FunctionTimeSeries {
             group: vec![Some(service.to_owned())],
             function: function.to_owned(),
             points: vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }],
@@ -209,7 +209,7 @@ mod tests {
         let total = cores(2.0);
         table.add_function_sums(&sums(&shop), 1.0 / 30.0);
         table.add_function_sums(&sums(&bank), 0.1);
-        let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotalValue::Own, 3, &total);
+        let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &total);
         let mut packages = table.rank_packages(9, &total);
         for service in [shop, bank] {
             add_service_counts_to_rows(&service, &mut functions.rows, &mut packages.rows);
@@ -226,7 +226,7 @@ mod tests {
             ["json.Decode", "json.Encode"]
         );
         let named = FunctionSelector::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
-        let by_total = table.rank_functions(&named, SelfOrTotalValue::Total, 1, &total);
+        let by_total = table.rank_functions(&named, SelfOrTotal::Total, 1, &total);
         assert_eq!((by_total.rows[0].function.as_str(), by_total.found), ("json.Encode", 2));
     }
 }

@@ -20,8 +20,8 @@ use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
 pub use self::go_frames::list_benchmarked_module_patterns;
 use crate::amount::format_rate_or_amount_with_unit;
 use crate::compare::{
-    ApplicationFunctions, BaselineOrCandidateCosts, Comparison, ComparisonRequestProperties, ComparisonRowScope,
-    ComparisonTable, ProcessCost, ProfileComparisonOptions, SlowdownCheckOutcome, compare_baseline_with_candidate,
+    ApplicationFunctions, Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProcessCost,
+    ProfileComparisonOptions, ProfileSetCosts, SlowdownCheckOutcome, compare_profile_sets,
 };
 use crate::judge::subject::MeasuredResource;
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
@@ -201,11 +201,11 @@ fn compare_runs(
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], setup));
     let options = ProfileComparisonOptions { same_load: true, ..ProfileComparisonOptions::default() };
-    compare_baseline_with_candidate(sides.each_ref(), &table, comparison_setup, &options)
+    compare_profile_sets(sides.each_ref(), &table, comparison_setup, &options)
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettings) -> BaselineOrCandidateCosts {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettings) -> ProfileSetCosts {
     let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
@@ -228,12 +228,7 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettin
         ..AggregatedProfileValue::default()
     };
     let name = ["baseline", "candidate"][side].to_owned();
-    BaselineOrCandidateCosts {
-        name,
-        reading: Some(reading),
-        processes,
-        filtered_out: (1.0 - sum / unfiltered_sum).max(0.0),
-    }
+    ProfileSetCosts { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
 }
 
 #[cfg(test)]

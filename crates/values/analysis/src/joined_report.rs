@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use crate::amount::format_rate_or_amount_with_unit;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat, coverage_note};
@@ -56,7 +56,7 @@ fn divide(value: f64, divisor: f64) -> f64 {
 /// `reports` is empty.
 pub fn join_consecutive_reports(
     reports: &[AggregatedProfileReport],
-    rank_by: SelfOrTotalValue,
+    rank_by: SelfOrTotal,
     max_rows: usize,
 ) -> Option<AggregatedProfileReport> {
     let range = (reports.first()?.from_ms, reports.last()?.until_ms);
@@ -203,7 +203,7 @@ fn join_groups(
 fn join_functions(
     pieces: &[&AggregatedProfileReport],
     whole: &AggregatedProfileValue,
-    by: SelfOrTotalValue,
+    by: SelfOrTotal,
     weighing: Weighing,
 ) -> Vec<FunctionRow> {
     let mut tallies: BTreeMap<&str, ([Tally; 2], usize)> = BTreeMap::new();
@@ -223,7 +223,7 @@ fn join_functions(
     rows.sort_by(|one, other| {
         let own = other.own.value.total_cmp(&one.own.value);
         let total = other.total.value.total_cmp(&one.total.value);
-        if by == SelfOrTotalValue::Own { own.then(total) } else { total.then(own) }
+        if by == SelfOrTotal::Own { own.then(total) } else { total.then(own) }
     });
     rows
 }

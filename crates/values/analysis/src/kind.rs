@@ -248,17 +248,14 @@ pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
 
 /// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
-pub fn usual_profile_type_if_kind_is_missing(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
+pub fn usual_type_if_missing(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
     Known::named(measurement_name)
         .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
         .map(|known| known.usual)
 }
 
 /// Returns a warning if `requested_name` requests memory in use, but was resolved to `resolved_types` that measure allocations.
-pub fn warning_if_memory_resolved_to_allocations(
-    requested_name: &str,
-    resolved_types: &[String],
-) -> Option<&'static str> {
+pub fn memory_fallback_warning(requested_name: &str, resolved_types: &[String]) -> Option<&'static str> {
     let wants_use = Known::named(requested_name).is_some_and(|known| known.names[0] == "memory");
     (wants_use && resolved_types.first().is_some_and(|id| !is_snapshot_type(id))).then_some(
         "These are allocations, not memory in use, which the selection does not measure. Most allocated memory is soon freed, so they \
@@ -280,7 +277,7 @@ pub fn is_related_measurement(queried_type: &str, other_type: &str) -> bool {
 
 /// Whether the two profile types are duplicate measurements of the same thing, and `preferred_type` is the better one. If a process stores
 /// both, only `preferred_type` should be read.
-pub fn is_preferred_over_duplicate_type(preferred_type: &str, other_type: &str) -> bool {
+pub fn is_preferred_duplicate(preferred_type: &str, other_type: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");

@@ -4,7 +4,7 @@
 pub(crate) const NEGLIGIBLE_FRACTION: f64 = 0.0005;
 
 /// Formats a fraction with its sign: `+30 %`, `−3.6 %`, `0 %`.
-pub fn format_change(fraction: f64) -> String {
+pub fn format_percent_change(fraction: f64) -> String {
     format!("{}{}", sign(if fraction.abs() < NEGLIGIBLE_FRACTION { 0.0 } else { fraction }), format_percent(fraction))
 }
 

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    GroupByValues, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushTimesAndSums, SampleSumsForGroupByValues,
+    GroupByValues, GroupSampleSums, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushTimesAndSums,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{Labels, ProfileType, is_snapshot_type, label_name};
@@ -134,7 +134,7 @@ pub struct ProcessPushHistory {
     pub periods: Vec<ConsecutivePushes>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
-    groups: Vec<SampleSumsForGroupByValues>,
+    groups: Vec<GroupSampleSums>,
     /// The weight of each profile of this process in the average of a snapshot value, such as memory in use. A process that pushes less
     /// often gets a higher weight.
     snapshot_weight: f64,

@@ -153,7 +153,7 @@ pub fn scale_series_by_share(
 #[cfg(test)]
 mod tests {
     use flamelake_model::function_series::{
-        AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, TimeSeriesOfFunction,
+        AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionTimeSeries,
     };
 
     use super::*;
@@ -164,7 +164,7 @@ mod tests {
         let timestamp = TimestampMs(end_ms);
         let points = vec![FunctionPoint { timestamp, self_value: own, total }];
         FunctionSeriesResult {
-            functions: vec![TimeSeriesOfFunction { group: group.clone(), function: "f".to_owned(), points }],
+            functions: vec![FunctionTimeSeries { group: group.clone(), function: "f".to_owned(), points }],
             totals: vec![AllFunctionsTotalSeries {
                 group,
                 points: vec![AllFunctionsTotalPoint { timestamp, value: total }],

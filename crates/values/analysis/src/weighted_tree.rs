@@ -6,7 +6,7 @@ mod calls;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::tree::{Tree, TreeView};
 
-pub use self::calls::CallListLimits;
+pub use self::calls::CallTreeLimits;
 use crate::report::{Flamebearer, ScaledFlameGraph};
 
 /// When profiles have different weights, the values of a flame graph are scaled to integers with this total. JavaScript adds integers of

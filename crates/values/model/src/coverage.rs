@@ -110,11 +110,7 @@ pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, b
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
-pub fn add_push(
-    summaries: &mut Vec<ConsecutivePushesSummary>,
-    push: ConsecutivePushesSummary,
-    bucket_width_ms: i64,
-) {
+pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, push: ConsecutivePushesSummary, bucket_width_ms: i64) {
     if !summaries
         .last_mut()
         .is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, bucket_width_ms))
@@ -131,7 +127,7 @@ pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) 
 /// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each
 /// [`ConsecutivePushesSummary`], which covers consecutive pushes of the process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SampleSumsForGroupByValues {
+pub struct GroupSampleSums {
     /// The values of the group-by labels.
     pub group: GroupByValues,
     /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
@@ -139,9 +135,9 @@ pub struct SampleSumsForGroupByValues {
     pub sums: Vec<(u32, i64)>,
 }
 
-impl SampleSumsForGroupByValues {
+impl GroupSampleSums {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn sort_and_add_up_by_summary_index(sums: &mut Vec<(u32, i64)>) {
+    pub fn sort_and_merge_sums(sums: &mut Vec<(u32, i64)>) {
         sums.sort_by_key(|(summary, _)| *summary);
         sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -161,7 +157,7 @@ pub struct ProcessPushTimesAndSums {
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<ConsecutivePushesSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
-    pub groups: Vec<SampleSumsForGroupByValues>,
+    pub groups: Vec<GroupSampleSums>,
 }
 
 impl ProcessPushTimesAndSums {
@@ -174,15 +170,12 @@ impl ProcessPushTimesAndSums {
         merge_adjacent_summaries(&mut summaries, cell_ms);
         self.renumber(&summaries);
         other.renumber(&summaries);
-        let by_group =
-            |left: &SampleSumsForGroupByValues, right: &SampleSumsForGroupByValues| left.group.cmp(&right.group);
+        let by_group = |left: &GroupSampleSums, right: &GroupSampleSums| left.group.cmp(&right.group);
         self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
-        self.groups
-            .iter_mut()
-            .for_each(|group| SampleSumsForGroupByValues::sort_and_add_up_by_summary_index(&mut group.sums));
+        self.groups.iter_mut().for_each(|group| GroupSampleSums::sort_and_merge_sums(&mut group.sums));
         self.summaries = summaries;
     }
 
@@ -266,10 +259,7 @@ mod tests {
             let process = ProcessPushTimesAndSums {
                 labels: Labels::default(),
                 summaries: vec![ConsecutivePushesSummary::from_push(time * 1000, duration * 1_000_000_000)],
-                groups: vec![SampleSumsForGroupByValues {
-                    group: vec![Some(group.to_string())],
-                    sums: vec![(0, value)],
-                }],
+                groups: vec![GroupSampleSums { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
             all.merge(PushTimesAndSums { processes: vec![process], ..PushTimesAndSums::new(CELL_MS) });
         }

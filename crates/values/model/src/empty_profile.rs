@@ -28,7 +28,7 @@ pub fn is_series_of_empty_profiles(labels: &Labels) -> bool {
 }
 
 /// Returns the labels under which the empty profiles of a series are stored: `__profile_type__` is renamed to `__empty__`.
-pub fn labels_for_series_of_empty_profiles(labels: &Labels) -> Labels {
+pub fn labels_for_empty_profiles(labels: &Labels) -> Labels {
     rename(labels, label_name::PROFILE_TYPE, label_name::TYPE_OF_EMPTY_PROFILES)
 }
 
@@ -58,7 +58,7 @@ mod tests {
     fn a_marked_series_keeps_its_type_where_no_selector_of_types_finds_it() {
         let id = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
         let busy = Labels::from_pairs([(label_name::PROFILE_TYPE, id), ("pod", "a")]);
-        let idle = labels_for_series_of_empty_profiles(&busy);
+        let idle = labels_for_empty_profiles(&busy);
         assert_eq!(idle.to_string(), format!(r#"{{__empty__="{id}", pod="a"}}"#));
         assert_eq!((profile_type_of_series(&busy), profile_type_of_series(&idle)), (Some(id), Some(id)));
         assert_eq!((is_series_of_empty_profiles(&busy), is_series_of_empty_profiles(&idle)), (false, true));

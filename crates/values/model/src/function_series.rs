@@ -141,7 +141,7 @@ impl FunctionSeriesQuery {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "FunctionValue")]
-pub enum SelfOrTotalValue {
+pub enum SelfOrTotal {
     /// Samples whose innermost frame is the function.
     #[default]
     #[serde(rename = "self")]
@@ -150,7 +150,7 @@ pub enum SelfOrTotalValue {
     Total,
 }
 
-impl SelfOrTotalValue {
+impl SelfOrTotal {
     /// Parses `self` or `total`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
@@ -182,7 +182,7 @@ pub struct FunctionPoint {
 
 /// The values over time of one function, for one combination of group-by label values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TimeSeriesOfFunction {
+pub struct FunctionTimeSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// The function's name.
@@ -214,7 +214,7 @@ pub struct AllFunctionsTotalSeries {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSeriesResult {
     /// The series of each function, sorted by group and then by function name.
-    pub functions: Vec<TimeSeriesOfFunction>,
+    pub functions: Vec<FunctionTimeSeries>,
     /// The totals of each group, sorted by group.
     pub totals: Vec<AllFunctionsTotalSeries>,
 }
@@ -222,7 +222,7 @@ pub struct FunctionSeriesResult {
 impl FunctionSeriesResult {
     /// Merges another partial result. The order of the parts does not matter.
     pub fn merge(&mut self, part: Self) {
-        let of = |series: &TimeSeriesOfFunction, other: &TimeSeriesOfFunction| {
+        let of = |series: &FunctionTimeSeries, other: &FunctionTimeSeries| {
             (&series.group, &series.function).cmp(&(&other.group, &other.function))
         };
         self.functions = merge_sorted(std::mem::take(&mut self.functions), part.functions, of, |series, other| {
@@ -282,7 +282,7 @@ mod tests {
     }
 
     fn text(series: &FunctionSeriesResult) -> String {
-        let of_function = |series: &TimeSeriesOfFunction| {
+        let of_function = |series: &FunctionTimeSeries| {
             let point = |point: &FunctionPoint| format!(" {}={}/{}", point.timestamp, point.self_value, point.total);
             format!(
                 "{}/{}{}",
@@ -304,7 +304,7 @@ mod tests {
 
     fn part(functions: &[Function<'_>], totals: &[(&str, &[(i64, i64)])]) -> FunctionSeriesResult {
         let group = |name: &str| vec![(name != "-").then(|| name.to_owned())];
-        let function = |(name, function, points): &Function<'_>| TimeSeriesOfFunction {
+        let function = |(name, function, points): &Function<'_>| FunctionTimeSeries {
             group: group(name),
             function: (*function).to_owned(),
             points: points

@@ -78,7 +78,7 @@ impl HeatmapDot {
 
 /// The profiles or spans of a heatmap that have one combination of group-by label values. They are sorted by key, and no key is repeated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeatmapDotsForGroupByValues {
+pub struct HeatmapDotGroup {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// The dots of the group. Never empty.
@@ -86,18 +86,16 @@ pub struct HeatmapDotsForGroupByValues {
 }
 
 /// Merges partial results into one list, sorted by group. The order of the parts does not matter.
-pub fn merge_heatmaps(
-    parts: impl IntoIterator<Item = Vec<HeatmapDotsForGroupByValues>>,
-) -> Vec<HeatmapDotsForGroupByValues> {
+pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDotGroup>>) -> Vec<HeatmapDotGroup> {
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<HeatmapDot>> = BTreeMap::new();
     for part in parts.into_iter().flatten() {
         groups.entry(part.group).or_default().extend(part.dots);
     }
-    groups.into_iter().map(|(group, dots)| HeatmapDotsForGroupByValues { group, dots: sum_by_key(dots) }).collect()
+    groups.into_iter().map(|(group, dots)| HeatmapDotGroup { group, dots: sum_by_key(dots) }).collect()
 }
 
 /// Counts the dots in a heatmap result. Each dot is one profile or span.
-pub fn count_dots(parts: &[HeatmapDotsForGroupByValues]) -> usize {
+pub fn count_dots(parts: &[HeatmapDotGroup]) -> usize {
     parts.iter().map(|part| part.dots.len()).sum()
 }
 
@@ -119,7 +117,7 @@ fn sum_by_key(mut dots: Vec<HeatmapDot>) -> Vec<HeatmapDot> {
 mod tests {
     use super::*;
 
-    fn dots(group: &str, dots: &[(i64, u8, i64, &str)]) -> HeatmapDotsForGroupByValues {
+    fn dots(group: &str, dots: &[(i64, u8, i64, &str)]) -> HeatmapDotGroup {
         let dot = |&(at, id, value, pod): &(i64, u8, i64, &str)| HeatmapDot {
             key: HeatmapDotKey {
                 time: TimestampNs(at),
@@ -130,7 +128,7 @@ mod tests {
             value,
             labels: Labels::from_pairs([("pod", pod), ("zone", "z")]),
         };
-        HeatmapDotsForGroupByValues { group: vec![Some(group.to_owned())], dots: dots.iter().map(dot).collect() }
+        HeatmapDotGroup { group: vec![Some(group.to_owned())], dots: dots.iter().map(dot).collect() }
     }
 
     #[test]

@@ -47,9 +47,9 @@ use LabelMeaning::{
 impl LabelMeaning {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
-    pub const MEANINGS_THAT_LOCATE_DEPLOYMENT: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
+    pub const DEPLOYMENT_SCOPE: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
     /// The labels by which users identify a process, in order of preference.
-    pub const MEANINGS_THAT_IDENTIFY_PROCESS: [Self; 3] = [Pod, Instance, Host];
+    pub const PROCESS_IDENTITY: [Self; 3] = [Pod, Instance, Host];
 
     /// The label names with this meaning, in order of preference. A name with dots is also listed in its sanitised form with underscores.
     #[rustfmt::skip]
@@ -102,12 +102,9 @@ mod tests {
 
     #[test]
     fn the_web_ui_has_the_same_names() {
-        let filters = [
-            &[Version][..],
-            &[Region, Cluster, Namespace, Environment, Container],
-            &LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS,
-        ]
-        .concat();
+        let filters =
+            [&[Version][..], &[Region, Cluster, Namespace, Environment, Container], &LabelMeaning::PROCESS_IDENTITY]
+                .concat();
         let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(LabelMeaning::list_label_names(&filters))});
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../web/src/data/label-meanings.json");
         let text = format!("{lists}\n");

@@ -47,7 +47,7 @@ pub mod function_index;
 pub mod heatmap;
 pub mod merge;
 
-pub use answer::AnswerWithMissingDataList;
+pub use answer::AnswerWithMissingData;
 pub use decimal::multiply_decimal;
 pub use error_code::{ErrorCode, HasErrorCode, StatusError};
 pub use integers::{ExactDivisor, common_divisor};

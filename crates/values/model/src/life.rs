@@ -72,13 +72,13 @@ impl TenantLives {
     ///
     /// Use this count to key per-tenant state that is built during startup. Do not use the count of all removals ever. That count changes
     /// when the history of removals is loaded, so the state would seem to belong to a removed tenant.
-    pub fn count_removals_since_process_start(&self, tenant: &TenantId) -> u64 {
+    pub fn removals_since_startup(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
 
-    /// Lists the tenant names with their [number of observed removals](Self::count_removals_since_process_start). Names with a count of 0
+    /// Lists the tenant names with their [number of observed removals](Self::removals_since_startup). Names with a count of 0
     /// are omitted.
-    pub fn list_removal_counts_since_process_start(&self) -> HashMap<TenantId, u64> {
+    pub fn removal_counts_since_startup(&self) -> HashMap<TenantId, u64> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let ended = known.later.iter().filter(|(_, life)| life.endings > 0);
         ended.map(|(tenant, life)| (tenant.clone(), life.endings)).collect()
@@ -117,13 +117,10 @@ mod tests {
         lives.mark_earlier_removals_loaded();
         lives.set_life_number(&tenant, 2);
         assert_eq!(
-            (TenantLife::parse("acme@2"), lives.count_removals_since_process_start(&tenant)),
+            (TenantLife::parse("acme@2"), lives.removals_since_startup(&tenant)),
             (Some(lives.current(&tenant)), 0)
         );
         lives.set_life_number(&tenant, 3);
-        assert_eq!(
-            (&*lives.current(&tenant).to_string(), lives.count_removals_since_process_start(&tenant)),
-            ("acme@3", 1)
-        );
+        assert_eq!((&*lives.current(&tenant).to_string(), lives.removals_since_startup(&tenant)), ("acme@3", 1));
     }
 }

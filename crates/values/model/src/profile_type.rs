@@ -129,7 +129,7 @@ mod tests {
             Labels::from_pairs([(label_name::PROFILE_TYPE, id.as_str()), (label_name::SNAPSHOT_SAMPLE_TYPES, declared)])
         };
         assert!(is_snapshot_series(&series("open", "idle:open")));
-        assert!(is_snapshot_series(&empty_profile::labels_for_series_of_empty_profiles(&series("open", "open"))));
+        assert!(is_snapshot_series(&empty_profile::labels_for_empty_profiles(&series("open", "open"))));
         assert!(is_snapshot_series(&series("inuse_objects", "")));
         assert!(!is_snapshot_series(&series("opened", "idle:open")));
         assert!(!is_snapshot_series(&series("open", "")));

@@ -11,15 +11,15 @@ use crate::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
 use crate::function_index::{FunctionSearchQuery, FunctionSearchResult};
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
-    TimeSeriesOfFunction,
+    FunctionTimeSeries,
 };
 use crate::function_sums::SelfAndTotalByFunction;
-use crate::heatmap::{HeatmapDotsForGroupByValues, HeatmapQuery};
+use crate::heatmap::{HeatmapDotGroup, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
 use crate::stack_filter::StackFilter;
 pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
-use crate::top_k::{CallTreeSet, HeaviestNodesOfOneServer, HeaviestNodesRequest};
+use crate::top_k::{CallTreeSet, HeaviestNodesRequest, LocalTopK};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
@@ -90,7 +90,7 @@ pub enum PartialQuery {
         go_pgo: Option<GoPgoOptions>,
         /// The call paths that the final, truncated result will show. Where a stack continues beyond these paths, the responder may replace
         /// the rest with a placeholder.
-        shown: Option<Arc<HeaviestNodesOfOneServer>>,
+        shown: Option<Arc<LocalTopK>>,
     },
     /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
@@ -174,7 +174,7 @@ impl PartialQuery {
 
     /// Lowers the size limit up to which a remote server may send its complete call trees, instead of only their heaviest nodes.
     /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `TreeSet` are unchanged.
-    pub fn lower_size_limit_for_complete_trees(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
+    pub fn lower_complete_tree_limit(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
         }
@@ -248,7 +248,7 @@ pub enum PartialResult {
     /// nodes.
     TreeSet(Box<CallTreeSet>),
     /// The result of `TreeSet` from another process that sent only its heaviest nodes.
-    LocalTopK(HeaviestNodesOfOneServer),
+    LocalTopK(LocalTopK),
     /// The result of `FunctionSums`.
     FunctionSums(SelfAndTotalByFunction),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
@@ -262,7 +262,7 @@ pub enum PartialResult {
     /// The result of `Functions`.
     Functions(FunctionSearchResult),
     /// The result of `Heatmap`, sorted by group.
-    Heatmap(Vec<HeatmapDotsForGroupByValues>),
+    Heatmap(Vec<HeatmapDotGroup>),
     /// The result of `TimeSpan`. `None` if there are no profiles.
     TimeSpan(Option<TimeSpan>),
 }

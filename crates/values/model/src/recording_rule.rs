@@ -103,13 +103,13 @@ impl RecordingRuleAggregation {
         // declare any other type to be a snapshot, and that declaration is seen only when the rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_snapshot_type(&profile_type.to_string()) {
-            return Err(Self::error_for_type_that_cannot_be_averaged(profile_type));
+            return Err(Self::cannot_average_error(profile_type));
         }
         Ok(value)
     }
 
     /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time.
-    pub fn error_for_type_that_cannot_be_averaged(profile_type: &ProfileType) -> RecordingRuleError {
+    pub fn cannot_average_error(profile_type: &ProfileType) -> RecordingRuleError {
         invalid(format!(
             "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
              use: remove the matcher on {RECORD}"

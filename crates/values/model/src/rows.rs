@@ -52,7 +52,7 @@ pub struct SeriesLabelsAndTimeRange {
 
 /// Selects which optional sample columns to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct OptionalSampleColumnsToRead {
+pub struct OptionalSampleColumns {
     /// Whether to read the span id of each sample.
     pub spans: bool,
     /// Whether to read the trace id of each sample.

@@ -132,7 +132,7 @@ impl SampleIdMatcher {
 
     /// Whether the matcher must be tested on each sample of this series. It need not be if the series itself has the label, because that
     /// value applies to all its samples.
-    pub fn must_test_each_sample_of_series(&self, series: &Labels) -> bool {
+    pub fn needs_per_sample_check(&self, series: &Labels) -> bool {
         series.get(self.matcher.name()).is_none()
     }
 
@@ -217,6 +217,6 @@ mod tests {
         let series = Labels::from_pairs([("span id", "255")]);
         let matcher = |value| Matcher::new("span id", MatchOp::Equal, value).unwrap();
         assert!(may_match_series(&matcher("255"), &series) && !may_match_series(&matcher("256"), &series));
-        assert!(!SampleIdMatcher::new(&matcher("255")).unwrap().must_test_each_sample_of_series(&series));
+        assert!(!SampleIdMatcher::new(&matcher("255")).unwrap().needs_per_sample_check(&series));
     }
 }

@@ -9,7 +9,7 @@ use crate::{Labels, ProfileType, label_name};
 ///
 /// The query must have no matchers and no profile type. It must request only labels that follow from a service name or a profile type id,
 /// such as `service_name` or `__unit__`.
-pub fn requested_labels_if_answerable_from_service_list(query: &PartialQuery) -> Option<&[String]> {
+pub fn service_list_query_labels(query: &PartialQuery) -> Option<&[String]> {
     use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_SERVER_COPY};
     let (selection, names) = match query {
         PartialQuery::LabelValues { selection, name } => (selection, std::slice::from_ref(name)),
@@ -24,7 +24,7 @@ pub fn requested_labels_if_answerable_from_service_list(query: &PartialQuery) ->
 }
 
 /// Derives labels from a service name and a profile type id, and returns those that are listed in `label_names`.
-pub fn derive_labels_from_service_and_profile_type(service: &str, type_id: &str, label_names: &[String]) -> Labels {
+pub fn labels_from_service_and_type(service: &str, type_id: &str, label_names: &[String]) -> Labels {
     let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_SERVER_COPY].map(|name| (name, service));
     let parts = ProfileType::parse(type_id).ok();
     let named = parts.iter().flat_map(|parts| {

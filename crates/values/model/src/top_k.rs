@@ -41,10 +41,10 @@ use crate::tree::Tree;
 pub use self::call_trie::{CallTrie, TrieId};
 pub use self::common_paths::CallPathUnion;
 pub use self::function_fold::FunctionSumCalculator;
-pub use self::global::{HeaviestNodesOfAllServers, TopKSearchOutcome};
-pub use self::local::{HeaviestNodesOfOneServer, HeaviestNodesRequest, LocalTopKNode, PrunedTreeSet};
+pub use self::global::{GlobalTopK, TopKSearchOutcome};
+pub use self::local::{HeaviestNodesRequest, LocalTopK, LocalTopKNode, PrunedTreeSet};
 pub use self::source_tree::CallTreeOfDataSource;
-pub use self::whole::{CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees};
+pub use self::whole::{CachedCallTries, CompleteTreeConditions};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.

@@ -113,7 +113,7 @@ impl ProfileDecoder {
     }
 
     /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`ProfileTables`].
-    pub fn bytes_that_identify_content(&self) -> &[u8] {
+    pub fn content_identity_bytes(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 

@@ -147,7 +147,7 @@ pub struct Location {
 
 /// The samples of a profile that have the same labels. They are stored as one series per sample type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SampleRangeWithEqualLabels {
+pub struct LabelledSampleRange {
     /// The labels of these samples, sorted by name. They include `service_name`, `__service_name__` and `__name__`, and also
     /// `__period_type__` and `__period_unit__` unless those are empty. They exclude `__type__`, `__unit__` and `__profile_type__`, which
     /// depend on the sample type.
@@ -192,7 +192,7 @@ pub struct ProfileFrame {
     /// End of each stack in `stack_locations`.
     pub stack_ends: Vec<u32>,
     /// The distinct label sets of the profile, each with the range of samples that have those labels.
-    pub groups: Vec<SampleRangeWithEqualLabels>,
+    pub groups: Vec<LabelledSampleRange>,
     /// The stack index of each sample.
     pub sample_stacks: Vec<u32>,
     /// The values in row-major order: `sample_types.len()` values per sample.

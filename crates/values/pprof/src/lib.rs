@@ -51,10 +51,10 @@ pub use merge::{
     FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
 };
 pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
-pub use split::{GroupOfSamplesWithEqualLabels, SamplesGroupedByLabels};
+pub use split::{LabelledSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofSum;
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
 pub use truncate::ExpectedTruncationResult;
 pub use unnamed::name_unsymbolised_frame;
 pub use validate::ProfileLimits;
-pub use write::try_append_metadata_to_encoded_pprof;
+pub use write::try_append_pprof_metadata;

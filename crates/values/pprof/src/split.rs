@@ -29,7 +29,7 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub struct SamplesGroupedByLabels {
     /// The groups, in order of first appearance.
-    pub groups: Vec<GroupOfSamplesWithEqualLabels>,
+    pub groups: Vec<LabelledSampleGroup>,
     /// One entry for each distinct set of sample labels. An entry holds the index in `groups` for samples with those labels, and the span
     /// id and trace id from those labels.
     pub(crate) sets: Vec<SetIds>,
@@ -37,7 +37,7 @@ pub struct SamplesGroupedByLabels {
 
 /// Samples with equal labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupOfSamplesWithEqualLabels {
+pub struct LabelledSampleGroup {
     /// The series labels and the samples' string labels, sorted by name. A name occurs twice if the client repeated a series label.
     pub labels: Vec<(String, String)>,
     pub(crate) number: u32,
@@ -133,7 +133,7 @@ pub(crate) fn split(
                 if label_bytes > LABEL_BYTES_MAX {
                     return Err(DecodeError::TooManyLabelBytes { limit: LABEL_BYTES_MAX });
                 }
-                split.groups.push(GroupOfSamplesWithEqualLabels { labels: merged_labels(&series, pairs), number });
+                split.groups.push(LabelledSampleGroup { labels: merged_labels(&series, pairs), number });
                 numbers.insert(own.clone(), number);
                 number
             }

@@ -26,7 +26,7 @@ impl PprofBuilder {
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
 /// - `requires_function_names` is set and a location has no function.
-pub fn try_append_metadata_to_encoded_pprof(
+pub fn try_append_pprof_metadata(
     encoded: &mut Vec<u8>,
     requires_function_names: bool,
     metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
@@ -50,7 +50,7 @@ pub fn try_append_metadata_to_encoded_pprof(
     true
 }
 
-/// The top-level fields of a partial result that [`try_append_metadata_to_encoded_pprof`] needs.
+/// The top-level fields of a partial result that [`try_append_pprof_metadata`] needs.
 #[derive(Default)]
 struct TopLevelFields {
     coverage: MergedProfileTiming,
@@ -61,7 +61,7 @@ struct TopLevelFields {
 }
 
 /// Reads the top-level fields of a message that a [`Writer`] produced, skipping the stacks. `None` if
-/// [`try_append_metadata_to_encoded_pprof`] cannot handle the message.
+/// [`try_append_pprof_metadata`] cannot handle the message.
 fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, ProtobufErrorMessage> {
     let mut reader = ProtobufReader::new(encoded);
     let mut top_level = TopLevelFields::default();

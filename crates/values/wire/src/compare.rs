@@ -1,6 +1,6 @@
 //! The request of `/api/v1/compare`.
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ pub struct CompareRequest {
     pub baseline: BaselineOrCandidateSelection,
     pub candidate: BaselineOrCandidateSelection,
     #[serde(default)]
-    pub by: SelfOrTotalValue,
+    pub by: SelfOrTotal,
     /// The confidence level of the statistical test. With 0.95, the probability of reporting any change that is only noise is 5 %.
     pub confidence: Option<f64>,
     /// The smallest change to report, as a fraction of the baseline's total.

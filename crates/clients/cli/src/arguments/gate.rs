@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use clap::Args;
-use flamelake_analysis::compare::{Comparison, ExcessiveSlowdown, SlowdownCheckOutcome, format_change};
+use flamelake_analysis::compare::{Comparison, ExcessiveSlowdown, SlowdownCheckOutcome, format_percent_change};
 
 use super::percent;
 use crate::exit::ErrorWithExitCode;
@@ -55,7 +55,7 @@ impl GateArgs {
         let hint = work.map(|(work, _)| {
             format!(
                 "note: --fail-over does not count more work ({}). If both sides did the same work, add --same-load.",
-                format_change(work)
+                format_percent_change(work)
             )
         });
         // Older servers do not send the field `regressions`, from which the line `outcome` is derived. Omit that line for them.

@@ -4,8 +4,8 @@
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
-use flamelake_client::compare::compare_baseline_with_candidate_on_server;
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_client::compare::compare_profile_selections;
+use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::SeriesArgs;
 use crate::arguments::against::BaselineArgs;
@@ -113,14 +113,14 @@ impl Diff {
             .with_stack_filter(self.stacks.filter()?);
         let base = open_baseline(&queries, base_query, base_times).await;
         let options = ProfileComparisonOptions {
-            by: if self.by == By::Own { SelfOrTotalValue::Own } else { SelfOrTotalValue::Total },
+            by: if self.by == By::Own { SelfOrTotal::Own } else { SelfOrTotal::Total },
             confidence: self.confidence / 100.0,
             change_min: self.min_change / 100.0,
             limit: LIMIT,
             same_load: self.gate.same_load,
             all_functions: false,
         };
-        let Some((types, found)) = compare_baseline_with_candidate_on_server(&base, &queries, &options).await? else {
+        let Some((types, found)) = compare_profile_selections(&base, &queries, &options).await? else {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
@@ -187,9 +187,7 @@ impl Diff {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_analysis::compare::{
-        BaselineOrCandidateTotals, CostChangeAtEqualWork, FunctionCostChange, UntestedFunction,
-    };
+    use flamelake_analysis::compare::{CostChangeAtEqualWork, FunctionCostChange, ProfileSetTotals, UntestedFunction};
 
     use super::*;
 
@@ -225,11 +223,8 @@ mod tests {
                 after: format!("{:.3} cores", 0.1 + change),
             },
         };
-        let side = |profiles, text: &str| BaselineOrCandidateTotals {
-            profiles,
-            text: text.to_owned(),
-            ..BaselineOrCandidateTotals::default()
-        };
+        let side =
+            |profiles, text: &str| ProfileSetTotals { profiles, text: text.to_owned(), ..ProfileSetTotals::default() };
         Comparison {
             confidence: 0.95,
             baseline: side(20, "1.00 cores"),

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use flamelake_mcp::{McpLinkAndRangeSettings, serve_mcp_on_stdio};
+use flamelake_mcp::{McpToolSettings, serve_mcp_on_stdio};
 use flamelake_runtime::clock::SystemClock;
 
 use super::ui::{FileServer, ServerCommandBuilder};
@@ -31,7 +31,7 @@ pub(crate) struct Mcp {
 impl Mcp {
     pub(crate) async fn run(self, server: ServerCommandBuilder) -> anyhow::Result<()> {
         if self.files.is_empty() {
-            return serve(&self.target, McpLinkAndRangeSettings::default()).await;
+            return serve(&self.target, McpToolSettings::default()).await;
         }
         let ended = tokio::select! {
             () = wait_for_stop_signal() => None,
@@ -53,15 +53,11 @@ async fn serve_files(server: ServerCommandBuilder, files: &[PathBuf]) -> anyhow:
         push.send().await?;
     }
     let target = Target { url: server.url.clone(), ..Target::default() };
-    serve(
-        &target,
-        McpLinkAndRangeSettings { from: FROM_OF_FILES, is_continuous: false, ..McpLinkAndRangeSettings::default() },
-    )
-    .await
+    serve(&target, McpToolSettings { from: FROM_OF_FILES, is_continuous: false, ..McpToolSettings::default() }).await
 }
 
-async fn serve(target: &Target, site: McpLinkAndRangeSettings) -> anyhow::Result<()> {
+async fn serve(target: &Target, site: McpToolSettings) -> anyhow::Result<()> {
     let client = target.client()?;
-    let site = McpLinkAndRangeSettings { page: page(client.base_url()), tenant: target.tenant.clone(), ..site };
+    let site = McpToolSettings { page: page(client.base_url()), tenant: target.tenant.clone(), ..site };
     Ok(serve_mcp_on_stdio(client, site, SystemClock::shared()).await?)
 }

@@ -3,7 +3,7 @@
 
 use anyhow::Error;
 use clap::Args;
-use flamelake_auth::{Rights, TenantScope, TokenGrant, generate_datadog_token, generate_token};
+use flamelake_auth::{AccessRights, TenantScope, TokenGrant, generate_datadog_token, generate_token};
 
 use crate::output::terminal::print_to_stdout;
 
@@ -27,7 +27,7 @@ impl Token {
     pub(crate) fn run(self) -> anyhow::Result<()> {
         let grant = TokenGrant {
             tenants: TenantScope::parse(&self.tenants.join(",")).map_err(Error::msg)?,
-            rights: Rights::parse(&self.rights.join(",")).map_err(Error::msg)?,
+            rights: AccessRights::parse(&self.rights.join(",")).map_err(Error::msg)?,
         };
         let generate = if self.datadog { generate_datadog_token } else { generate_token };
         let drawn = generate(&grant, &self.name).map_err(Error::msg)?;

@@ -5,7 +5,7 @@ use clap::Args;
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
 use crate::hints::{explain_empty, explain_missing_label, note_lines};
@@ -70,7 +70,7 @@ fn for_table(view: &View, report: &AggregatedProfileReport) -> AggregatedProfile
 fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> CostReportRequest {
     CostReportRequest {
         include: vec![OptionalReportPart::Functions],
-        by: if cumulative { SelfOrTotalValue::Total } else { SelfOrTotalValue::Own },
+        by: if cumulative { SelfOrTotal::Total } else { SelfOrTotal::Own },
         limit: limit(view, rows, FUNCTION_LINES),
         ..queries.new_cost_report_request()
     }

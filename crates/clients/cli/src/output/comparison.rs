@@ -1,7 +1,7 @@
 //! Formats the result of `flamelake diff` as a table or as rows. `flamelake query diff` shares the heading, summary and
 //! notes.
 
-use flamelake_analysis::compare::{Comparison, FunctionCostChange, format_change};
+use flamelake_analysis::compare::{Comparison, FunctionCostChange, format_percent_change};
 use flamelake_analysis::gate::BenchmarkCheckReport;
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::query::QueryClient;
@@ -90,7 +90,8 @@ pub(crate) fn draw_gate(report: &BenchmarkCheckReport, rows: usize, screen: &Scr
     if report.has_several_benchmarks() {
         out += &format!("{:>8}  {:<26}  BENCHMARK\n", "CHANGE", "OUTCOME");
         for benchmark in &report.benchmarks {
-            let change = screen.escape_sentence(&format_change(benchmark.comparison.total_change.unwrap_or_default()));
+            let change =
+                screen.escape_sentence(&format_percent_change(benchmark.comparison.total_change.unwrap_or_default()));
             let outcome = screen.escape_sentence(&benchmark.describe_outcome(report.bound));
             out += &format!("{change:>8}  {outcome:<26}  {}\n", screen.escape_name(&benchmark.name));
         }

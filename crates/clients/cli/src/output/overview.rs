@@ -7,7 +7,7 @@ use flamelake_analysis::overview::{
     ServiceOverviewResponse, TraceReport,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_client::overview::format_command_to_view_profiles;
+use flamelake_client::overview::format_cli_command;
 
 use super::findings::{finding, release};
 use super::terminal::Screen;
@@ -43,11 +43,7 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
-        parts.push(
-            title
-                + &draw_functions(&part.functions, screen)
-                + &line(&format_command_to_view_profiles(&part.to), screen),
-        );
+        parts.push(title + &draw_functions(&part.functions, screen) + &line(&format_cli_command(&part.to), screen));
     }
     parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
@@ -71,7 +67,7 @@ fn line(text: &str, screen: &Screen) -> String {
 fn draw_lead(lead: &InvestigationHint, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
-    title + &screen.paragraph(&lead.text, 2) + &place + &line(&format_command_to_view_profiles(&lead.to), screen)
+    title + &screen.paragraph(&lead.text, 2) + &place + &line(&format_cli_command(&lead.to), screen)
 }
 
 fn draw_kind(kind: &MeasurementOverview, zone: Zone, screen: &Screen) -> String {

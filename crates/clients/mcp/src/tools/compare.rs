@@ -5,7 +5,7 @@ use flamelake_analysis::compare::{
 };
 use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_config::parse_duration;
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -54,7 +54,7 @@ impl ToolCall for Compare {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let after = self.which.resolve_profiles(context).await?;
         let before = choose_baseline(&self.against, &after, context.now_ms)?;
-        let by = SelfOrTotalValue::from(self.by);
+        let by = SelfOrTotal::from(self.by);
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
         let options =
             ProfileComparisonOptions { by, limit, same_load: self.same_load, ..ProfileComparisonOptions::default() };
@@ -202,12 +202,12 @@ fn rounded(share: f64) -> f64 {
     (share * 1e4).round() / 1e4
 }
 
-fn link(before: &Profiles, after: &Profiles, by: SelfOrTotalValue, same_load: bool) -> Link {
+fn link(before: &Profiles, after: &Profiles, by: SelfOrTotal, same_load: bool) -> Link {
     let [times_before, times_after] = [before, after].map(|side| side.range.map(|ms| ms.to_string()));
     let other_service = if before.service == after.service { "" } else { before.service.as_str() };
     Link::for_profiles("compare", &Profiles { labels: String::new(), ..after.clone() })
         .with("pane", "changes")
-        .with("by", if by == SelfOrTotalValue::Own { "" } else { "total" })
+        .with("by", if by == SelfOrTotal::Own { "" } else { "total" })
         .with("load", if same_load { "same" } else { "" })
         .with("left.service", other_service)
         .with("left.filter", &before.labels)

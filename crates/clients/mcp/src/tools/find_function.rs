@@ -6,7 +6,7 @@ use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow};
 use flamelake_client::functions::{FunctionSearch, FunctionSearchResponse};
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::label_name::SERVICE_NAME;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -79,7 +79,7 @@ impl ToolCall for FindFunction {
             requests.push(CostReportRequest {
                 include: vec![OptionalReportPart::Functions],
                 regex: Some(pattern.clone()),
-                by: SelfOrTotalValue::Total,
+                by: SelfOrTotal::Total,
                 limit: Some(limit),
                 ..profiles.request_for(SERVICE_NAME, service)?
             });

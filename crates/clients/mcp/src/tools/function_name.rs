@@ -2,7 +2,7 @@
 
 use flamelake_analysis::function_name::ends_with_name_segment;
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use crate::context::Context;
 use crate::error::ToolError;
@@ -41,7 +41,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     let names = candidate_names(text);
     let request = CostReportRequest {
         include: vec![OptionalReportPart::Functions],
-        by: SelfOrTotalValue::Total,
+        by: SelfOrTotal::Total,
         limit: Some(CANDIDATES),
         ..profiles.request()
     };

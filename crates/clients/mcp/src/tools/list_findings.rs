@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::ToolCall;
-use crate::context::{Context, McpLinkAndRangeSettings};
+use crate::context::{Context, McpToolSettings};
 use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
@@ -63,7 +63,7 @@ impl ToolCall for ListFindings {
     }
 }
 
-pub(super) fn row(finding: &Finding, site: &McpLinkAndRangeSettings) -> Row {
+pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
     let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
     let link = Link::view("finding").with("service", service).with("finding", id).to_url(site);
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };

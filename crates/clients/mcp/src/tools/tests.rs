@@ -25,7 +25,7 @@ use prost::Message;
 use serde_json::json;
 
 use super::*;
-use crate::context::McpLinkAndRangeSettings;
+use crate::context::McpToolSettings;
 
 const SECOND: i64 = 1_000_000_000;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -293,8 +293,7 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
 }
 
 async fn ask(name: &str, arguments: Value) -> Result<Answer, ToolError> {
-    let site =
-        McpLinkAndRangeSettings { page: "http://flame.example/".to_owned(), ..McpLinkAndRangeSettings::default() };
+    let site = McpToolSettings { page: "http://flame.example/".to_owned(), ..McpToolSettings::default() };
     let client = Client::in_process(Router::new().fallback(fake_server), None);
     let context = Context { client, site, now_ms: NOW };
     call(name, arguments.as_object().unwrap().clone(), &context).await.expect("the tool exists")

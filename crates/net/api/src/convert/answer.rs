@@ -2,7 +2,7 @@
 //! called a partial answer. This module also splits it into chunks for streaming between processes.
 
 use bytes::{Buf as _, Bytes};
-use flamelake_model::heatmap::HeatmapDotsForGroupByValues;
+use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
     ExemplarCandidate, PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries,
     QueryStats, TimeSpan,
@@ -157,9 +157,9 @@ fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Res
         kind::Result::FunctionSeries(series) => PartialResult::FunctionSeries(series.try_into()?),
         kind::Result::Coverage(coverage) => PartialResult::Coverage(coverage.try_into()?),
         kind::Result::Functions(index) => PartialResult::Functions(index.into()),
-        kind::Result::Heatmap(list) => PartialResult::Heatmap(
-            list.groups.into_iter().map(HeatmapDotsForGroupByValues::try_from).collect::<Result<_, _>>()?,
-        ),
+        kind::Result::Heatmap(list) => {
+            PartialResult::Heatmap(list.groups.into_iter().map(HeatmapDotGroup::try_from).collect::<Result<_, _>>()?)
+        }
         kind::Result::TimeSpan(kind::TimeSpan { min_ns, max_ns }) => PartialResult::TimeSpan(
             min_ns.zip(max_ns).map(|(min, max)| TimeSpan { min: TimestampNs(min), max: TimestampNs(max) }),
         ),

@@ -1,9 +1,7 @@
 //! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
 //! It also converts the filters that select profiled processes.
 
-use flamelake_model::coverage::{
-    ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, SampleSumsForGroupByValues,
-};
+use flamelake_model::coverage::{ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::{Labels, StatusError};
 
@@ -87,7 +85,7 @@ impl From<ProcessPushTimesAndSums> for v1::ProcessCoverage {
                 duration_ns,
             }
         };
-        let group = |SampleSumsForGroupByValues { group, sums }| {
+        let group = |GroupSampleSums { group, sums }| {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
@@ -120,7 +118,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessPushTimesAndSums {
             timed_pushes: summary.timed_pushes,
             duration_ns: summary.duration_ns,
         };
-        let group = |sums: process_coverage::Sums| SampleSumsForGroupByValues {
+        let group = |sums: process_coverage::Sums| GroupSampleSums {
             group: sums.group.into_iter().map(|value| value.value).collect(),
             sums: sums.bursts.into_iter().zip(sums.sums).collect(),
         };

@@ -4,7 +4,7 @@
 
 use flamelake_model::function_series::{
     AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector,
-    FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
+    FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::{StatusError, TimestampMs};
@@ -47,7 +47,7 @@ impl TryFrom<partial_result::FunctionSeries> for FunctionSeriesResult {
 
     fn try_from(series: partial_result::FunctionSeries) -> Result<Self, StatusError> {
         Ok(Self {
-            functions: series.functions.into_iter().map(TimeSeriesOfFunction::try_from).collect::<Result<_, _>>()?,
+            functions: series.functions.into_iter().map(FunctionTimeSeries::try_from).collect::<Result<_, _>>()?,
             totals: series.totals.into_iter().map(AllFunctionsTotalSeries::try_from).collect::<Result<_, _>>()?,
         })
     }
@@ -83,8 +83,8 @@ impl TryFrom<partial_result::FunctionSums> for SelfAndTotalByFunction {
     }
 }
 
-impl From<TimeSeriesOfFunction> for v1::FunctionPoints {
-    fn from(TimeSeriesOfFunction { group, function, points }: TimeSeriesOfFunction) -> Self {
+impl From<FunctionTimeSeries> for v1::FunctionPoints {
+    fn from(FunctionTimeSeries { group, function, points }: FunctionTimeSeries) -> Self {
         Self {
             group: values(group),
             function,
@@ -95,7 +95,7 @@ impl From<TimeSeriesOfFunction> for v1::FunctionPoints {
     }
 }
 
-impl TryFrom<v1::FunctionPoints> for TimeSeriesOfFunction {
+impl TryFrom<v1::FunctionPoints> for FunctionTimeSeries {
     type Error = StatusError;
 
     fn try_from(columns: v1::FunctionPoints) -> Result<Self, StatusError> {

@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotsForGroupByValues};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey};
 use flamelake_model::{Labels, ProfileId, StatusError, TimestampNs};
 
 use crate::flamelake::query::v1;
 
-impl From<HeatmapDotsForGroupByValues> for v1::HeatmapDots {
-    fn from(HeatmapDotsForGroupByValues { group, dots }: HeatmapDotsForGroupByValues) -> Self {
+impl From<HeatmapDotGroup> for v1::HeatmapDots {
+    fn from(HeatmapDotGroup { group, dots }: HeatmapDotGroup) -> Self {
         let value = |value: Option<String>| v1::time_series::Value { value };
         let mut labels = Vec::new();
         let mut label_sets = Vec::new();
@@ -45,7 +45,7 @@ fn label_columns(dots: &[HeatmapDot]) -> (Vec<u32>, Vec<v1::LabelSet>) {
     (labels.collect(), sets)
 }
 
-impl TryFrom<v1::HeatmapDots> for HeatmapDotsForGroupByValues {
+impl TryFrom<v1::HeatmapDots> for HeatmapDotGroup {
     type Error = StatusError;
 
     fn try_from(columns: v1::HeatmapDots) -> Result<Self, StatusError> {

@@ -4,8 +4,7 @@
 use std::sync::Arc;
 
 use flamelake_model::top_k::{
-    CallTreeOfDataSource, CallTreeSet, CallTrie, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees,
-    HeaviestNodesRequest, TrieId,
+    CachedCallTries, CallTreeOfDataSource, CallTreeSet, CallTrie, CompleteTreeConditions, HeaviestNodesRequest, TrieId,
 };
 use flamelake_model::{ExactDivisor, StatusError, common_divisor};
 
@@ -14,26 +13,26 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::trie_values::Trie;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&ConditionsForSendingCompleteTrees> for partial_query::WholeTrees {
-    fn from(whole: &ConditionsForSendingCompleteTrees) -> Self {
+impl From<&CompleteTreeConditions> for partial_query::WholeTrees {
+    fn from(whole: &CompleteTreeConditions) -> Self {
         Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.ids().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for ConditionsForSendingCompleteTrees {
+impl From<partial_query::WholeTrees> for CompleteTreeConditions {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known = CallTriesCachedByQuerier::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
+        let known = CachedCallTries::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
 
 /// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
 /// cached a trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[CallTreeOfDataSource], known: &CallTriesCachedByQuerier) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[CallTreeOfDataSource], known: &CachedCallTries) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &CallTreeOfDataSource, known: &CallTriesCachedByQuerier) -> v1::TrieValues {
+fn encode_tree(tree: &CallTreeOfDataSource, known: &CachedCallTries) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
@@ -64,10 +63,7 @@ pub(super) fn decode_trees(
     Ok(trees)
 }
 
-fn decode_tree(
-    sent: v1::TrieValues,
-    known: &Arc<CallTriesCachedByQuerier>,
-) -> Result<CallTreeOfDataSource, StatusError> {
+fn decode_tree(sent: v1::TrieValues, known: &Arc<CachedCallTries>) -> Result<CallTreeOfDataSource, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
@@ -86,7 +82,7 @@ fn decode_tree(
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
     let tree = CallTreeOfDataSource::from_sorted_values(trie, &nodes, &values);
-    Ok(if is_known { tree.with_cache_entry(Arc::<CallTriesCachedByQuerier>::clone(known)) } else { tree })
+    Ok(if is_known { tree.with_cache_entry(Arc::<CachedCallTries>::clone(known)) } else { tree })
 }
 
 /// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below

@@ -46,7 +46,7 @@ impl AppendRequest {
 /// Says how far one write-ahead log has been written into committed blocks, for one tenant. All of the tenant's rows up to and including
 /// the sequence number `through` are in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct LastLogPositionInBlocks {
+pub struct FlushedLogPosition {
     /// The ID of the write-ahead log, in the form `<ingester>/<epoch>`.
     pub log: String,
     /// The sequence number of the last log segment whose rows are in blocks. A segment is a group of pushes that were written to the log
@@ -65,7 +65,7 @@ pub struct IngesterQuery {
     pub catalog_version: u64,
     /// For each write-ahead log, the last position whose rows are stored in blocks, according to version `catalog_version` of the catalog.
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
-    pub watermarks: Vec<LastLogPositionInBlocks>,
+    pub watermarks: Vec<FlushedLogPosition>,
     /// What to compute from the rows.
     pub query: PartialQuery,
 }

@@ -8,7 +8,7 @@ use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
 use flamelake_model::selector::Selector;
-use flamelake_model::{AnswerWithMissingDataList, ProfileType, StatusError, TenantId};
+use flamelake_model::{AnswerWithMissingData, ProfileType, StatusError, TenantId};
 
 use crate::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
 
@@ -20,7 +20,7 @@ pub trait StacktraceMerger: Send + Sync {
         &self,
         tenants: &[TenantId],
         request: SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithMissingDataList<SelectMergeStacktracesResponse>, StatusError>;
+    ) -> Result<AnswerWithMissingData<SelectMergeStacktracesResponse>, StatusError>;
 }
 
 /// A query for the sum or the average of all profile values in one time window.
@@ -56,7 +56,7 @@ pub struct LabelGroupTotal {
 
 /// A query that checks whether a tenant has no profiles at all in a time range.
 #[derive(Clone, Debug)]
-pub struct IsTimeRangeEmptyQuery {
+pub struct TimeRangeEmptinessQuery {
     /// The tenant to check.
     pub tenant: TenantId,
     /// Start in Unix milliseconds, exclusive.
@@ -75,10 +75,10 @@ pub trait TimeWindowTotalsReader: Send + Sync {
     async fn window_totals(
         &self,
         query: TimeWindowTotalsQuery,
-    ) -> Result<AnswerWithMissingDataList<Vec<LabelGroupTotal>>, StatusError>;
+    ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError>;
 
     /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
-    async fn is_silent(&self, _query: IsTimeRangeEmptyQuery) -> bool {
+    async fn is_silent(&self, _query: TimeRangeEmptinessQuery) -> bool {
         false
     }
 }

@@ -3,19 +3,18 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
-use flamelake_api::roles::{IngesterQuery, LastLogPositionInBlocks};
+use flamelake_api::roles::{FlushedLogPosition, IngesterQuery};
 use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{
-    ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
-    SampleSumsForGroupByValues,
+    ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
 };
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
     AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector,
-    FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
+    FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{
     ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialPoint, PartialQuery, PartialResult, PartialResultWithStats,
@@ -24,8 +23,8 @@ use flamelake_model::query::{
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::{
-    CallTreeOfDataSource, CallTreeSet, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees,
-    HeaviestNodesOfOneServer, HeaviestNodesRequest, LocalTopKNode, TrieId,
+    CachedCallTries, CallTreeOfDataSource, CallTreeSet, CompleteTreeConditions, HeaviestNodesRequest, LocalTopK,
+    LocalTopKNode, TrieId,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -69,7 +68,7 @@ fn sample_labels() -> SampleLabelNames {
 fn coverage() -> PushTimesAndSums {
     let summary =
         ConsecutivePushesSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
-    let groups = vec![SampleSumsForGroupByValues { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
+    let groups = vec![GroupSampleSums { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
     let processes =
         vec![ProcessPushTimesAndSums { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
     PushTimesAndSums { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
@@ -85,16 +84,16 @@ fn functions(functions: FunctionSelector) -> PartialQuery {
     })
 }
 
-fn local_top_k() -> HeaviestNodesOfOneServer {
+fn local_top_k() -> LocalTopK {
     let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    HeaviestNodesOfOneServer::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    LocalTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> ConditionsForSendingCompleteTrees {
-    ConditionsForSendingCompleteTrees {
+fn whole_trees() -> CompleteTreeConditions {
+    CompleteTreeConditions {
         bytes_max: 1 << 20,
-        known: CallTriesCachedByQuerier::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into(),
+        known: CachedCallTries::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into(),
     }
 }
 
@@ -179,7 +178,7 @@ fn queries_survive() {
         let request = IngesterQuery {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
-            watermarks: vec![LastLogPositionInBlocks { log: "one/X".to_owned(), through: 3 }],
+            watermarks: vec![FlushedLogPosition { log: "one/X".to_owned(), through: 3 }],
             query,
         };
         let bytes = ingester::v1::QueryRequest::from(&request).encode_to_vec();
@@ -247,7 +246,7 @@ fn function_series() -> FunctionSeriesResult {
     let total = |point: &FunctionPoint| AllFunctionsTotalPoint { timestamp: point.timestamp, value: point.total };
     FunctionSeriesResult {
         totals: vec![AllFunctionsTotalSeries { group: group.clone(), points: points.iter().map(total).collect() }],
-        functions: vec![TimeSeriesOfFunction { group, function: "main".to_owned(), points }],
+        functions: vec![FunctionTimeSeries { group, function: "main".to_owned(), points }],
     }
 }
 
@@ -269,7 +268,7 @@ fn columns_of_functions_must_fit_each_other() {
     }
 }
 
-fn dots(profiles: bool) -> HeatmapDotsForGroupByValues {
+fn dots(profiles: bool) -> HeatmapDotGroup {
     let dot = |number: u8| HeatmapDot {
         key: HeatmapDotKey {
             time: TimestampNs(number.into()),
@@ -280,7 +279,7 @@ fn dots(profiles: bool) -> HeatmapDotsForGroupByValues {
         value: -i64::from(number),
         labels: if profiles { Labels::from_pairs([("pod", (number % 2).to_string())]) } else { Labels::default() },
     };
-    HeatmapDotsForGroupByValues { group: vec![None, Some("p".to_owned())], dots: (1..5).map(dot).collect() }
+    HeatmapDotGroup { group: vec![None, Some("p".to_owned())], dots: (1..5).map(dot).collect() }
 }
 
 #[test]
@@ -297,7 +296,7 @@ fn columns_of_dots_must_fit_each_other() {
     for change in changes {
         let mut columns = good.clone();
         change(&mut columns);
-        assert_eq!(HeatmapDotsForGroupByValues::try_from(columns).unwrap_err().code, ErrorCode::Internal);
+        assert_eq!(HeatmapDotGroup::try_from(columns).unwrap_err().code, ErrorCode::Internal);
     }
 }
 
@@ -334,9 +333,9 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
     let source = CallTreeOfDataSource::from(&tree);
-    let asking = |known: CallTriesCachedByQuerier| {
+    let asking = |known: CachedCallTries| {
         let demand = HeaviestNodesRequest {
-            whole: Some(ConditionsForSendingCompleteTrees { known: known.into(), ..whole_trees() }),
+            whole: Some(CompleteTreeConditions { known: known.into(), ..whole_trees() }),
             ..HeaviestNodesRequest::for_first_round(50)
         };
         PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
@@ -352,9 +351,9 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
         assembler.add_chunk(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| answer.result.into_tree_set().unwrap()))
     };
-    let first = asking(CallTriesCachedByQuerier::default());
+    let first = asking(CachedCallTries::default());
     let (whole_bytes, trees) = send(&first, &first);
-    let second = asking(CallTriesCachedByQuerier::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
+    let second = asking(CachedCallTries::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
     assert_eq!([trees, again].map(|trees| trees.unwrap().into_tree()), [tree.clone(), tree]);

@@ -1,17 +1,17 @@
 //! Tests of which requests the guard admits, and for which tenants.
 
 use super::*;
-use crate::{Rights, generate_token};
+use crate::{AccessRights, generate_token};
 
 fn access(path: &str) -> RequiredAccess {
     match path {
         "/open" => RequiredAccess::Open,
         "/any" => RequiredAccess::AnyToken,
-        "/push" => RequiredAccess::Needs(Right::Push),
-        "/query" => RequiredAccess::Needs(Right::Query),
-        "/settings" => RequiredAccess::Needs(Right::WriteSettings),
-        "/delete" => RequiredAccess::Needs(Right::Delete),
-        _ => RequiredAccess::Needs(Right::Admin),
+        "/push" => RequiredAccess::Needs(AccessRight::Push),
+        "/query" => RequiredAccess::Needs(AccessRight::Query),
+        "/settings" => RequiredAccess::Needs(AccessRight::WriteSettings),
+        "/delete" => RequiredAccess::Needs(AccessRight::Delete),
+        _ => RequiredAccess::Needs(AccessRight::Admin),
     }
 }
 
@@ -22,7 +22,7 @@ fn guard(lines: &[&str]) -> (AccessGuard, Vec<String>) {
     for line in lines {
         let (tenants, rights) = line.split_once(' ').unwrap();
         let grant =
-            TokenGrant { tenants: TenantScope::parse(tenants).unwrap(), rights: Rights::parse(rights).unwrap() };
+            TokenGrant { tenants: TenantScope::parse(tenants).unwrap(), rights: AccessRights::parse(rights).unwrap() };
         let drawn = generate_token(&grant, "").unwrap();
         text.push_str(&(drawn.line + "\n"));
         tokens.push(drawn.token.expose().to_owned());

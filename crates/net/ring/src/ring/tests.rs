@@ -82,8 +82,8 @@ async fn members_join_change_and_leave() {
     );
     a.set_state(MemberLifecycleState::Active).await.unwrap();
     cluster.until(|snapshot| snapshot.count_usable_members(ClusterRole::Ingester) == 2).await;
-    let since = b.set_read_only_and_get_start_ms(true).await.unwrap();
-    assert!(since.is_some() && b.set_read_only_and_get_start_ms(true).await.unwrap() == since);
+    let since = b.set_read_only(true).await.unwrap();
+    assert!(since.is_some() && b.set_read_only(true).await.unwrap() == since);
     let one =
         cluster.until(|snapshot| snapshot.ingesters_for_ring_position(crate::HashRingPosition(1), 9).len() == 1).await;
     assert_eq!((one.member_list_version(), one.count_usable_members(ClusterRole::StoreGateway)), (2, 2));
@@ -189,7 +189,7 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     // Once recovered, the member is removed.
     let dead = handle.snapshot().get(&MemberId::parse("b").unwrap()).unwrap().member.clone();
     let removed = async {
-        while !handle.try_remove_recovered_member(&dead).await.unwrap() {
+        while !handle.try_remove_after_log_recovery(&dead).await.unwrap() {
             tokio::task::yield_now().await;
         }
     };
@@ -295,8 +295,8 @@ async fn members_without_log_are_removed_when_gone_and_those_with_one_are_told()
         .unwrap();
     let lost = handle.members_due_for_recovery_or_removal();
     assert_eq!(lost.iter().map(|member| member.id.as_str()).collect::<Vec<_>>(), ["logged"]);
-    assert!(handle.try_remove_recovered_member(&lost[0]).await.unwrap());
-    assert!(!handle.try_remove_recovered_member(&lost[0]).await.unwrap());
+    assert!(handle.try_remove_after_log_recovery(&lost[0]).await.unwrap());
+    assert!(!handle.try_remove_after_log_recovery(&lost[0]).await.unwrap());
 }
 
 #[tokio::test]
@@ -306,7 +306,7 @@ async fn one_that_came_back_is_not_removed() {
     first.pause_for_restart().await.unwrap();
     let dead = cluster.until(|snapshot| snapshot.members().len() == 1).await.members()[0].member.clone();
     let _again = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
-    assert!(!cluster.ring.handle().try_remove_recovered_member(&dead).await.unwrap());
+    assert!(!cluster.ring.handle().try_remove_after_log_recovery(&dead).await.unwrap());
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
-use flamelake_auth::{RequiredAccess, Right};
+use flamelake_auth::{AccessRight, RequiredAccess};
 use http::{HeaderValue, Method, Request, Response};
 use tracing::info;
 
@@ -35,7 +35,7 @@ impl Change {
         tenants: Option<&HeaderValue>,
     ) -> Option<Self> {
         let changes = (is_for_admins(required)
-            || matches!(required, RequiredAccess::Needs(Right::WriteSettings | Right::Delete)))
+            || matches!(required, RequiredAccess::Needs(AccessRight::WriteSettings | AccessRight::Delete)))
             && !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
             && !is_reading(request.uri().path());
         changes.then(|| Self::describe(request, token, tenants))?
@@ -74,7 +74,10 @@ impl Change {
 }
 
 fn is_for_admins(required: RequiredAccess) -> bool {
-    matches!(required, RequiredAccess::Operator | RequiredAccess::TenantAdmin | RequiredAccess::Needs(Right::Admin))
+    matches!(
+        required,
+        RequiredAccess::Operator | RequiredAccess::TenantAdmin | RequiredAccess::Needs(AccessRight::Admin)
+    )
 }
 
 /// Recognises read-only RPC methods by their name, because they are called with POST too.

@@ -1,6 +1,6 @@
 //! Tests of the responses to refused requests, and of who may operate a server that requires no tokens.
 
-use flamelake_auth::{OperatorAccessPolicy, RequiredAccess, Right, VisibleTenants};
+use flamelake_auth::{AccessRight, OperatorAccessPolicy, RequiredAccess, VisibleTenants};
 use prometheus::Registry;
 
 use super::*;
@@ -8,11 +8,11 @@ use super::*;
 fn access(path: &str) -> RequiredAccess {
     match path {
         "/open" => RequiredAccess::Open,
-        "/push" => RequiredAccess::Needs(Right::Push),
-        "/query" => RequiredAccess::Needs(Right::Query),
-        "/settings" => RequiredAccess::Needs(Right::WriteSettings),
-        "/delete" => RequiredAccess::Needs(Right::Delete),
-        _ => RequiredAccess::Needs(Right::Admin),
+        "/push" => RequiredAccess::Needs(AccessRight::Push),
+        "/query" => RequiredAccess::Needs(AccessRight::Query),
+        "/settings" => RequiredAccess::Needs(AccessRight::WriteSettings),
+        "/delete" => RequiredAccess::Needs(AccessRight::Delete),
+        _ => RequiredAccess::Needs(AccessRight::Admin),
     }
 }
 

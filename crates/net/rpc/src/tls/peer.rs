@@ -53,7 +53,7 @@ impl PeerTlsConnector {
     }
 
     /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
-    pub fn reload_and_report_if_changed(&self) -> Result<bool, TlsError> {
+    pub fn reload_if_changed(&self) -> Result<bool, TlsError> {
         self.current.rebuild_if_changed(self.files.read()?, |read| self.files.config(read))
     }
 

@@ -163,20 +163,20 @@ async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
     let tls = listen(&own, None, "none");
     let server = TestServer::start_with_tls(TenancyMode::Single, Arc::clone(&tls)).await;
     let early = connect(server.address, &first, None, "http/1.1").await.unwrap();
-    assert!(!tls.reload_and_report_if_changed().unwrap(), "nothing changed");
+    assert!(!tls.reload_if_changed().unwrap(), "nothing changed");
 
     std::fs::write(&own.certificate, "no certificate").unwrap();
-    assert!(tls.reload_and_report_if_changed().unwrap_err().to_string().contains("contains no certificate"));
+    assert!(tls.reload_if_changed().unwrap_err().to_string().contains("contains no certificate"));
     let new = second.issue_certificate("port");
     std::fs::copy(&new.certificate, &own.certificate).unwrap();
     assert!(
-        tls.reload_and_report_if_changed().unwrap_err().to_string().contains("cannot be used for TLS"),
+        tls.reload_if_changed().unwrap_err().to_string().contains("cannot be used for TLS"),
         "the key is still the old one"
     );
     assert!(get(server.address, &first, None).await.is_ok());
 
     std::fs::copy(&new.key, &own.key).unwrap();
-    assert!(tls.reload_and_report_if_changed().unwrap());
+    assert!(tls.reload_if_changed().unwrap());
     assert!(get(server.address, &second, None).await.unwrap().ends_with("fine"));
     assert!(get(server.address, &first, None).await.is_err());
     assert!(ask(early).await.unwrap().ends_with("fine"), "an open connection lives on");

@@ -94,7 +94,7 @@ impl Compactor {
         block: Ulid,
         predicate: &DeletePredicate,
     ) -> Result<bool, MergeError> {
-        let found = self.deps.catalog.check_which_predicates_match_block(tenant, block, &[predicate]).await;
+        let found = self.deps.catalog.which_predicates_match(tenant, block, &[predicate]).await;
         Ok(found.map_err(|source| MergeError::Read { block, source })?[0])
     }
 
@@ -128,7 +128,7 @@ impl Compactor {
             bucket: &self.deps.bucket,
             tenant,
             source,
-            result: self.deps.catalog.next_block_id_after_replaced_blocks(state, &[source.ulid]),
+            result: self.deps.catalog.next_replacement_block_id(state, &[source.ulid]),
             is_format_2: state.is_format_2_or_later(),
             rows_bytes_max: self.config.rows_bytes_max(),
         };

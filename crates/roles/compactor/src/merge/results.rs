@@ -12,9 +12,7 @@ use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, LogRange, TimePeriod
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::shard::Shard;
-use flamelake_block::writer::{
-    BlockIdAndOrigin, BlockWriter, FinishedBlock, PartitionBeingWritten, ShardMetadata, WriteError,
-};
+use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, OpenPartition, ShardMetadata, WriteError};
 use flamelake_model::TenantId;
 use flamelake_runtime::spawn_blocking;
 
@@ -36,7 +34,7 @@ struct Part {
     shard: Shard,
     period: TimePeriod,
     writer: BlockWriter,
-    open: Option<PartitionBeingWritten>,
+    open: Option<OpenPartition>,
 }
 
 impl ResultBlocks {
@@ -62,7 +60,7 @@ impl ResultBlocks {
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
-            let writer = if is_version_2 { writer.with_multi_hour_rollups_and_service_sums() } else { writer };
+            let writer = if is_version_2 { writer.with_long_range_sums() } else { writer };
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }

@@ -6,7 +6,7 @@ use flamelake_block::meta::TimePeriod;
 use flamelake_block::partition::all_stacks_marked_unused;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesRows};
 use flamelake_model::{ProfileId, TimestampNs, hourly};
 use flamelake_symbols::SymbolSource;
 
@@ -14,7 +14,7 @@ use super::slices::Slice;
 use super::{Input, MergeCounts, MergedSeries, RowFilter, row_samples};
 use crate::error::MergeError;
 
-const ALL_COLUMNS: OptionalSampleColumnsToRead = OptionalSampleColumnsToRead { spans: true, traces: true };
+const ALL_COLUMNS: OptionalSampleColumns = OptionalSampleColumns { spans: true, traces: true };
 
 /// Reads the rows of one service from all source blocks, and merges them.
 #[derive(Debug)]

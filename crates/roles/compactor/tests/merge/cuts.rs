@@ -13,7 +13,7 @@ async fn cut(world: &World) -> bool {
     let state = world.state().await;
     let cuts = [-5, 20, 40, 70].map(|second| (START_MS + second * 1000) * 1_000_000).to_vec();
     let task = MergeTask { cuts, ..BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() }.into() };
-    world.compactor.try_commit_merge_task(&world.tenant, &state, &task).await.is_ok()
+    world.compactor.try_run_merge_task(&world.tenant, &state, &task).await.is_ok()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -47,7 +47,7 @@ async fn a_delete_that_empties_one_period_spares_the_others() {
     let request = DeleteRequest::parse("{}", None, None, Some(TimestampMs(START_MS + 25_000))).unwrap();
     for world in [&whole, &world] {
         let id = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap().id;
-        world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
+        world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
         world.lose_catalog().await;
         finish(world, id).await;
     }

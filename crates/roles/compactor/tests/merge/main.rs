@@ -161,10 +161,10 @@ async fn a_failure_at_any_write_loses_and_doubles_nothing() {
                 let times = if operation == StorageOperation::Create { 5 } else { 1 };
                 world.faults.inject_into_requests_for_matching_keys(operation, "", skip, times, fault.clone());
                 // This may fail, or discover that the commit succeeded after all.
-                let _ = world.compactor.compact_tenant_and_count_merges(&world.tenant).await;
+                let _ = world.compactor.compact_tenant(&world.tenant).await;
                 world.faults.clear();
                 check(&world.answers().await, &before, &format!("{operation:?} {skip} {fault:?}"));
-                world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
+                world.compactor.compact_tenant(&world.tenant).await.unwrap();
                 check(&world.answers().await, &before, &format!("{operation:?} {skip} {fault:?}, then again"));
                 assert_eq!(world.state().await.blocks.len(), 1);
             }
@@ -183,14 +183,10 @@ async fn a_merge_dropped_at_any_write_loses_and_doubles_nothing() {
         let before = world.answers().await;
         world.faults.inject_into_requests_for_matching_keys(operation, "", skip, 1, StorageFault::Hang);
         // The paused clock advances only when the merge hangs.
-        let dropped = tokio::time::timeout(
-            Duration::from_secs(1),
-            world.compactor.compact_tenant_and_count_merges(&world.tenant),
-        )
-        .await;
+        let dropped = tokio::time::timeout(Duration::from_secs(1), world.compactor.compact_tenant(&world.tenant)).await;
         assert!(dropped.is_err(), "{operation:?} {skip} hangs");
         check(&world.answers().await, &before, &format!("{operation:?} {skip}"));
-        world.compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
+        world.compactor.compact_tenant(&world.tenant).await.unwrap();
         check(&world.answers().await, &before, &format!("{operation:?} {skip}, then again"));
         assert_eq!(world.state().await.blocks.len(), 1);
     }

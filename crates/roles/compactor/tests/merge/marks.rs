@@ -61,7 +61,7 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
         .unwrap();
     world
         .catalog
-        .forget_flush_positions_of_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .forget_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
         .await
         .unwrap();
     assert_eq!(world.state().await.last_flushed_segment("gone/A"), 5);
@@ -75,7 +75,7 @@ async fn a_restore_can_continue_its_log_after_all_its_blocks_have_expired() {
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
     world
         .catalog
-        .forget_flush_positions_of_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .forget_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
         .await
         .unwrap();
     let state = world.state().await;
@@ -101,11 +101,7 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
         .unwrap();
     for (expired_ms, watermark) in [(1000, 5), (1001, 0)] {
         let state = world.state().await;
-        world
-            .catalog
-            .forget_flush_positions_of_departed_ingesters(&world.tenant, &state, &["one"].into(), expired_ms)
-            .await
-            .unwrap();
+        world.catalog.forget_departed_ingesters(&world.tenant, &state, &["one"].into(), expired_ms).await.unwrap();
         assert_eq!(world.state().await.last_flushed_segment("gone/A"), watermark);
     }
 }

@@ -106,7 +106,7 @@ async fn shards_give_the_same_answers_and_hold_repeated_pushes_once() {
     world.add(blocks[0].clone(), 0).await;
     assert_ne!(world.some_answers().await, once);
     world.advance(MINUTE);
-    compactor.compact_tenant_and_count_merges(&world.tenant).await.unwrap();
+    compactor.compact_tenant(&world.tenant).await.unwrap();
     check(&world.some_answers().await, &once, "without the copy");
     let state = world.state().await;
     assert_eq!(shards(&state), Shard::ALL_SERVICES.split(3).collect::<Vec<_>>());
@@ -172,7 +172,7 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
             StorageFault::Fail,
         );
         assert!(
-            world.compactor.try_commit_merge_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
+            world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
             "{operation:?} {skip}"
         );
         world.faults.clear();
@@ -197,7 +197,7 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
     world.upgrade().await;
     let state = world.state().await;
     let before = world.answers().await;
-    assert!(world.compactor.try_commit_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
+    assert!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
     for when in ["beside their source", "alone"] {
         world.lose_catalog().await;
         let repaired = world.state().await;
@@ -219,16 +219,16 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
         let old = world.state().await;
         let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
         if splits_before {
-            assert!(world.compactor.try_commit_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert!(world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
         }
-        world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
+        world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
         if splits_after {
-            assert!(!world.compactor.try_commit_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert!(!world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
         }
         world.lose_catalog().await;
         world.advance(LONG);
         // After the repair, the shards of the late split can be live for a moment. The delete finds them through their source blocks.
-        world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
+        world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
         check(&world.some_answers().await, &expected, "without the catalog");
         finish(&world, status.id).await;
         expect_no_garbage(&world).await;
@@ -240,13 +240,13 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
 async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     let world = world_with_blocks(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
-    assert!(world.compactor.try_commit_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
+    assert!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
     let first = Shard::new(1, 0).unwrap();
     let second = Shard::new(1, 1).unwrap();
     let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::for_service(name))).collect();
     let request = DeleteRequest::parse(&format!("{{service_name=~{:?}}}", names.join("|")), None, None, None).unwrap();
     let status = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap();
-    world.compactor.advance_deletes_and_count_unfinished(&world.tenant).await.unwrap();
+    world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
     world.lose_catalog().await;
     assert_eq!(shards(&*world.state().await), [second], "the sources still have files, and do not come back");
     finish(&world, status.id).await;

@@ -20,10 +20,10 @@ use flamelake_model::query::{
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{HeaviestNodesOfAllServers, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{GlobalTopK, HeaviestNodesRequest, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use flamelake_symbols::SymbolTable;
@@ -151,9 +151,9 @@ impl World {
         let bucket = Bucket::from_store(
             Arc::new(store),
             RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::new(SystemClock::shared(), &registry),
+            BucketDependencies::new(SystemClock::shared(), &registry),
         )
-        .mark_as_keeping_deleted_objects();
+        .with_soft_delete();
         let config = CompactorConfig { memory_bytes_max: ByteSize(memory_bytes_max), ..CompactorConfig::default() };
         let catalog = Arc::new(catalog(&bucket, &clock));
         let deps = CompactorDeps {
@@ -509,8 +509,7 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict =
-                HeaviestNodesOfAllServers::find([result.into_tree_set().unwrap()], 3, &HeaviestNodesRequest::default());
+            let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &HeaviestNodesRequest::default());
             let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             vec![format!("{:?}", top_k.view().nodes())]
         }

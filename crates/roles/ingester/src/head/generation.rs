@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, empty_profile, label_name};
-use flamelake_pprof::frame::{ProfileFrame, SampleRangeWithEqualLabels};
+use flamelake_pprof::frame::{LabelledSampleRange, ProfileFrame};
 use flamelake_pprof::{series_fingerprint, series_labels};
 use flamelake_symbols::{SymbolSnapshot, SymbolTable};
 use hashbrown::HashMap;
@@ -53,7 +53,7 @@ impl PartitionSymbols {
     }
 
     pub(crate) fn native_build_ids(&self) -> Vec<Arc<str>> {
-        self.table.lock().build_ids_of_unsymbolised_binaries().map(Arc::from).collect()
+        self.table.lock().unsymbolised_build_ids().map(Arc::from).collect()
     }
 
     /// Adds the stacks of a profile to the symbol table, unless they are already in it. Then updates the memory that is counted for the
@@ -167,7 +167,7 @@ impl PartitionHead {
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
-                || empty_profile::labels_for_series_of_empty_profiles(&series_labels(frame, &shared, column)),
+                || empty_profile::labels_for_empty_profiles(&series_labels(frame, &shared, column)),
                 growth,
             );
             *growth += self.series[at as usize].append(seq, &scratch.new) as u64;
@@ -196,7 +196,7 @@ impl PartitionHead {
 
 impl AppendBuffers {
     /// Sorts a group of samples that have the same labels, by their stack ids in the service's symbol table.
-    fn order_samples(&mut self, frame: &ProfileFrame, group: &SampleRangeWithEqualLabels) {
+    fn order_samples(&mut self, frame: &ProfileFrame, group: &LabelledSampleRange) {
         self.order.clear();
         let samples = group.samples_start..group.samples_end;
         let stack = |sample: u32| self.stacks[frame.sample_stacks[sample as usize] as usize];

@@ -4,7 +4,7 @@
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
@@ -134,7 +134,7 @@ impl ProfileSource for HeadSnapshot {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         let partition = self.partition(part)?;
@@ -217,7 +217,7 @@ fn batch<'a>(
     series: u32,
     chunk: &'a Chunk,
     run: std::ops::Range<usize>,
-    columns: OptionalSampleColumnsToRead,
+    columns: OptionalSampleColumns,
     UnpackBuffers { rows, stacks, values }: &'a mut UnpackBuffers,
 ) -> SampleBatch<'a> {
     stacks.clear();

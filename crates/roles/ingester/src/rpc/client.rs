@@ -37,7 +37,7 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.lower_size_limit_for_complete_trees(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.lower_complete_tree_limit(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
-    LastLogPositionInBlocks,
+    AppendRequest, FlushedLogPosition, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery,
+    IngesterQueryApi as _,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
@@ -108,7 +108,7 @@ impl World {
         let watermarks = state
             .covered
             .iter()
-            .map(|(log, through)| LastLogPositionInBlocks { log: log.clone(), through: *through })
+            .map(|(log, through)| FlushedLogPosition { log: log.clone(), through: *through })
             .collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };

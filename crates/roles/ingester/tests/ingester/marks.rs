@@ -12,7 +12,7 @@ use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, RingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use object_store::memory::InMemory;
@@ -48,11 +48,7 @@ impl Cluster {
     fn new() -> Self {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(
-            Arc::new(store),
-            RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::default(),
-        );
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
         // Small heads are flushed early when a day ends, so the clock starts at 01:00 UTC of the next day.
         let hour_ns = 3_600_000_000_000;
         let morning_ns = (SystemClock::shared().unix_nanos() / (24 * hour_ns) * 24 + 25) * hour_ns;

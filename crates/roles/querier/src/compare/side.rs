@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use flamelake_analysis::amount::format_rate_or_amount_with_unit;
 use flamelake_analysis::compare::{
-    ApplicationFunctions, BaselineOrCandidateCosts, ComparisonRowScope, ComparisonTable, ProcessCost,
+    ApplicationFunctions, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileSetCosts,
 };
 use flamelake_analysis::joined_report::join_consecutive_reports;
 use flamelake_analysis::reading::{
     AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, ConsecutivePushes, QueryResultCaveat,
 };
 use flamelake_analysis::report::{AggregatedProfileReport, LineRow};
-use flamelake_model::function_series::{FunctionSelector, SelfOrTotalValue};
+use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::SampleIdMatcher;
@@ -99,7 +99,7 @@ impl<'a> SideReader<'a> {
             pieces.extend(Box::pin(side.read_range_coverage(range)).await?);
         }
         let joined =
-            if pieces.len() == 1 { pieces.pop() } else { join_consecutive_reports(&pieces, SelfOrTotalValue::Own, 0) };
+            if pieces.len() == 1 { pieces.pop() } else { join_consecutive_reports(&pieces, SelfOrTotal::Own, 0) };
         if let Some(AggregatedProfileReport { unit, total, notes, .. }) = joined {
             if total.measure == AggregationMethod::Sum {
                 side.selection.reweigh(|_| 1.0);
@@ -183,15 +183,9 @@ impl<'a> SideReader<'a> {
 
     /// Reads the complete call trees of the baseline or the candidate, each with the factor by which its values must be multiplied. Also
     /// returns the total cost and the cost per process, which `read_coverage` has read earlier.
-    pub(super) async fn read_whole(
-        &mut self,
-    ) -> Result<(BaselineOrCandidateCosts, Vec<(CallTreeSet, f64)>), StatusError> {
+    pub(super) async fn read_whole(&mut self) -> Result<(ProfileSetCosts, Vec<(CallTreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
-        let mut side = BaselineOrCandidateCosts {
-            reading: self.reading.clone(),
-            processes,
-            ..BaselineOrCandidateCosts::default()
-        };
+        let mut side = ProfileSetCosts { reading: self.reading.clone(), processes, ..ProfileSetCosts::default() };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
         // Reserve memory for the full size of the trees, because the comparison table needs that much to merge their call paths.

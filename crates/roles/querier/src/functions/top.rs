@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{
     AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
-    SelfOrTotalValue, TimeSeriesOfFunction,
+    FunctionTimeSeries, SelfOrTotal,
 };
 
 use super::Grid;
@@ -24,7 +24,7 @@ pub(crate) struct TopFunctions {
     /// The validated query.
     pub(crate) query: FunctionSeriesQuery,
     /// Ordered by cost, highest first.
-    pub(crate) functions: Vec<TimeSeriesOfFunction>,
+    pub(crate) functions: Vec<FunctionTimeSeries>,
     /// The totals over all functions, including those beyond the limit.
     pub(crate) totals: Vec<AllFunctionsTotalSeries>,
     /// The number of functions before the limit was applied. A function counts once per group.
@@ -40,7 +40,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &FunctionSeriesInput,
-        by: SelfOrTotalValue,
+        by: SelfOrTotal,
         limit: usize,
     ) -> Result<Option<TopFunctions>, StatusError> {
         let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
@@ -62,11 +62,7 @@ impl Querier {
 }
 
 /// Keeps the `limit` functions with the highest sums. Ties are ordered by group and name.
-fn costliest(
-    mut functions: Vec<TimeSeriesOfFunction>,
-    by: SelfOrTotalValue,
-    limit: usize,
-) -> Vec<TimeSeriesOfFunction> {
+fn costliest(mut functions: Vec<FunctionTimeSeries>, by: SelfOrTotal, limit: usize) -> Vec<FunctionTimeSeries> {
     let value = |point: &FunctionPoint| i128::from(by.value_at(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
     functions.truncate(limit);
@@ -76,10 +72,10 @@ fn costliest(
 }
 
 /// Keeps only the functions that occur in `order`, and sorts them in that order.
-fn in_order_of(order: &[TimeSeriesOfFunction], functions: Vec<TimeSeriesOfFunction>) -> Vec<TimeSeriesOfFunction> {
+fn in_order_of(order: &[FunctionTimeSeries], functions: Vec<FunctionTimeSeries>) -> Vec<FunctionTimeSeries> {
     let places: HashMap<_, usize> =
         order.iter().enumerate().map(|(place, series)| ((&series.group, &series.function), place)).collect();
-    let mut placed: Vec<(usize, TimeSeriesOfFunction)> = functions
+    let mut placed: Vec<(usize, FunctionTimeSeries)> = functions
         .into_iter()
         .filter_map(|series| Some((*places.get(&(&series.group, &series.function))?, series)))
         .collect();
@@ -93,20 +89,20 @@ mod tests {
 
     use super::*;
 
-    fn series(group: &str, function: &str, self_value: i64, total: i64) -> TimeSeriesOfFunction {
+    fn series(group: &str, function: &str, self_value: i64, total: i64) -> FunctionTimeSeries {
         let points = vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }];
-        TimeSeriesOfFunction { group: vec![Some(group.to_owned())], function: function.to_owned(), points }
+        FunctionTimeSeries { group: vec![Some(group.to_owned())], function: function.to_owned(), points }
     }
 
-    fn names(functions: &[TimeSeriesOfFunction]) -> Vec<&str> {
+    fn names(functions: &[FunctionTimeSeries]) -> Vec<&str> {
         functions.iter().map(|series| series.function.as_str()).collect()
     }
 
     #[test]
     fn the_costliest_come_first_and_ties_by_name() {
         let all = || vec![series("g", "a", 1, 9), series("g", "b", 5, 5), series("g", "c", 5, i64::MAX)];
-        assert_eq!(names(&costliest(all(), SelfOrTotalValue::Own, 9)), ["b", "c", "a"]);
-        assert_eq!(names(&costliest(all(), SelfOrTotalValue::Total, 2)), ["c", "a"]);
+        assert_eq!(names(&costliest(all(), SelfOrTotal::Own, 9)), ["b", "c", "a"]);
+        assert_eq!(names(&costliest(all(), SelfOrTotal::Total, 2)), ["c", "a"]);
     }
 
     #[test]

@@ -16,13 +16,13 @@ fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedH
 }
 
 /// Builds a group from dots given as (time in nanoseconds, profile id, value).
-fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDotsForGroupByValues {
+fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDotGroup {
     let dot = |&(at, id, value): &(i64, u8, i64)| HeatmapDot {
         key: HeatmapDotKey { time: TimestampNs(at), profile_id: ProfileId([id; 16]), span_id: 0, trace_id: [0; 16] },
         value,
         labels: Labels::from_pairs([("zone", "z")]),
     };
-    HeatmapDotsForGroupByValues { group: vec![pod.map(str::to_owned)], dots: dots.iter().map(dot).collect() }
+    HeatmapDotGroup { group: vec![pod.map(str::to_owned)], dots: dots.iter().map(dot).collect() }
 }
 
 /// Formats each series as `pod: slot[row*count#exemplar …] …`.

@@ -157,7 +157,7 @@ fn list_inputs(
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_series::SelfOrTotalValue;
+    use flamelake_model::function_series::SelfOrTotal;
     use flamelake_wire::compare::TimeRange;
 
     use super::*;
@@ -173,7 +173,7 @@ mod tests {
     fn requests_have_defaults() {
         let request = request("").unwrap();
         let expected = ProfileComparisonOptions {
-            by: SelfOrTotalValue::Own,
+            by: SelfOrTotal::Own,
             confidence: 0.95,
             change_min: 0.0,
             limit: 50,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::{FunctionPoint, FunctionSeriesResult, SelfOrTotalValue};
+use flamelake_model::function_series::{FunctionPoint, FunctionSeriesResult, SelfOrTotal};
 use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use flamelake_wire::functions::{FunctionOccurrenceInService, FunctionSearchMatch, FunctionSearchResponse};
@@ -98,7 +98,7 @@ impl Shares {
         Self { grid, totals: totals.collect(), functions }
     }
 
-    fn line(&self, service: &str, function: &str, by: SelfOrTotalValue) -> Vec<Option<f64>> {
+    fn line(&self, service: &str, function: &str, by: SelfOrTotal) -> Vec<Option<f64>> {
         let points = self.functions.get(service).and_then(|functions| functions.get(function));
         let values = points.into_iter().flatten().map(|point| (point.timestamp, by.value_at(point)));
         let totals = self.totals.get(service).cloned().unwrap_or_else(|| self.grid.dense(std::iter::empty()));
@@ -139,8 +139,8 @@ fn document(index: &FunctionSearchResult, shares: Option<&Shares>) -> FunctionSe
         files: place.files.clone(),
         first_ms: place.first.to_ms().0,
         last_ms: place.last.to_ms().0,
-        own: shares.map(|shares| shares.line(service, name, SelfOrTotalValue::Own)),
-        total: shares.map(|shares| shares.line(service, name, SelfOrTotalValue::Total)),
+        own: shares.map(|shares| shares.line(service, name, SelfOrTotal::Own)),
+        total: shares.map(|shares| shares.line(service, name, SelfOrTotal::Total)),
     };
     let functions = index.functions().iter().map(|(name, places)| FunctionSearchMatch {
         name: name.clone(),

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_config::parse_duration;
-use flamelake_model::function_series::{AllFunctionsTotalSeries, SelfOrTotalValue, TimeSeriesOfFunction};
+use flamelake_model::function_series::{AllFunctionsTotalSeries, FunctionTimeSeries, SelfOrTotal};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::functions::{FunctionTimeline, FunctionValuesOverTime, TotalsForGroupByValues};
+use flamelake_wire::functions::{FunctionTimeline, FunctionValuesOverTime, GroupTotals};
 use flamelake_wire::parameters::ProfileReportParameters;
 use http::HeaderMap;
 
@@ -68,7 +68,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
         pairs.filter_map(|(name, value)| Some((name, value?))).collect()
     };
     let function =
-        |TimeSeriesOfFunction { group: values, function, points }: TimeSeriesOfFunction| FunctionValuesOverTime {
+        |FunctionTimeSeries { group: values, function, points }: FunctionTimeSeries| FunctionValuesOverTime {
             function,
             group: group(values),
             own: grid.dense(points.iter().map(|point| (point.timestamp, point.self_value))),
@@ -87,7 +87,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
         groups: of_groups
             .into_iter()
             .zip(&all)
-            .map(|(totals, points)| TotalsForGroupByValues {
+            .map(|(totals, points)| GroupTotals {
                 group: group(totals.group),
                 totals: grid.dense(points.iter().copied()),
             })
@@ -119,11 +119,11 @@ pub(super) fn step(text: &str, from: TimestampMs, until: TimestampMs) -> Result<
         .ok_or_else(|| StatusError::invalid_argument(format!("step {text:?} is not a duration: write 15, 15s or 1m")))
 }
 
-pub(super) fn by(text: &str) -> Result<SelfOrTotalValue, StatusError> {
+pub(super) fn by(text: &str) -> Result<SelfOrTotal, StatusError> {
     if text.is_empty() {
-        return Ok(SelfOrTotalValue::default());
+        return Ok(SelfOrTotal::default());
     }
-    SelfOrTotalValue::parse(text)
+    SelfOrTotal::parse(text)
         .ok_or_else(|| StatusError::invalid_argument(format!("the parameter by must be self or total, not {text:?}")))
 }
 
@@ -155,7 +155,7 @@ mod tests {
         let until = TimestampMs(3_600_000);
         let steps = ["", "5", "0.5", "1m", "x"].map(|text| step(text, from, until).ok());
         assert_eq!(steps, [Some(20.0), Some(5.0), Some(0.5), Some(60.0), None]);
-        assert_eq!([by(""), by("total")].map(Result::unwrap), [SelfOrTotalValue::Own, SelfOrTotalValue::Total]);
+        assert_eq!([by(""), by("total")].map(Result::unwrap), [SelfOrTotal::Own, SelfOrTotal::Total]);
         assert!(by("x").unwrap_err().message.contains("self or total"));
         assert_eq!(
             ["", "7", "500", "501", "0", "-1"].map(|text| limit(text, 10, 500).ok()),

@@ -214,7 +214,7 @@ async fn only_marked_ingesters_and_those_without_marks_are_asked() {
 
 #[test]
 fn an_ingester_gets_only_its_own_watermarks() {
-    let mark = |log: &str| flamelake_api::roles::LastLogPositionInBlocks { log: log.to_owned(), through: 1 };
+    let mark = |log: &str| flamelake_api::roles::FlushedLogPosition { log: log.to_owned(), through: 1 };
     let watermarks = vec![mark("i1/a"), mark("i1/b"), mark("i10/a"), mark("i2/a")];
     let request = IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks, query: query() };
     assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);

@@ -1,10 +1,8 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
 use flamelake_analysis::amount::format_rate_or_amount_with_unit;
-use flamelake_analysis::overview::level::{first_and_last_level_if_growing_steadily, min_reportable_change_in_unit};
-use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_REQUESTS_STACK_FILTER, ServiceOverviewTopic, measures_lock_waiting,
-};
+use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_change};
+use flamelake_analysis::overview::topic::{REQUEST_HANDLER_STACK_FILTER, ServiceOverviewTopic, measures_lock_waiting};
 use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, MeasurementOverview, ProfileQueryLink};
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_model::label_meaning::LabelMeaning;
@@ -68,8 +66,8 @@ pub(super) async fn explain_change(
     let MeasurementOverview { title, total, deviations, .. } = overview;
     let format = |value: f64| format_rate_or_amount_with_unit(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
-    if let Some([first, last]) = first_and_last_level_if_growing_steadily(&values, &total.value_unit)
-        .filter(|_| total.measure == AggregationMethod::Average)
+    if let Some([first, last]) =
+        detect_steady_growth(&values, &total.value_unit).filter(|_| total.measure == AggregationMethod::Average)
     {
         let (start, end) = source.range();
         let early = source.within(start, points[points.len() / 4].0).measure(None).await?;
@@ -103,12 +101,12 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
     };
-    let least = min_reportable_change_in_unit("seconds/s");
+    let least = min_reportable_change("seconds/s");
     let mut waits = Vec::new();
     for (source, measured) in kinds.iter().filter(|(source, _)| {
         ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
     }) {
-        let is_in_requests = measured.stacks == OWN_CODE_IN_REQUESTS_STACK_FILTER;
+        let is_in_requests = measured.stacks == REQUEST_HANDLER_STACK_FILTER;
         if !is_in_requests && !measures_lock_waiting(&source.kind.name)
             || measured.totals.total().measure != AggregationMethod::Rate
         {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use flamelake_analysis::kind::MeasurementKind;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing_profile_kinds};
 use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_REQUESTS_STACK_FILTER, ServiceOverviewTopic, includes_idle_thread_time,
-    list_overview_measurement_kinds, measurement_display_name,
+    REQUEST_HANDLER_STACK_FILTER, ServiceOverviewTopic, includes_idle_thread_time, list_overview_measurement_kinds,
+    measurement_display_name,
 };
 use flamelake_analysis::overview::{FunctionWithHottestLine, MissingProfileKind, ProfileQueryLink};
 use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
@@ -214,7 +214,7 @@ impl<'a> KindProfiles<'a> {
         let title = measurement_display_name(&self.kind.name);
         match self.stacks.as_str() {
             "" => title.to_owned(),
-            OWN_CODE_IN_REQUESTS_STACK_FILTER => format!("{title} in requests"),
+            REQUEST_HANDLER_STACK_FILTER => format!("{title} in requests"),
             _ => format!("{title} in own code"),
         }
     }
@@ -250,7 +250,7 @@ impl<'a> KindProfiles<'a> {
         group_by: Option<&str>,
     ) -> Result<Measurement, StatusError> {
         for stacks in
-            [OWN_CODE_IN_REQUESTS_STACK_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
+            [REQUEST_HANDLER_STACK_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
         {
             let measured = self.with_stacks(stacks).measure(group_by).await?;
             if measured.totals.total().sum != 0 {

@@ -9,7 +9,7 @@ use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic}
 use flamelake_analysis::overview::{TraceReport, TraceSamplesInService};
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::type_name::sample_unit_of;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
 use flamelake_model::label_meaning::LabelMeaning;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
@@ -128,7 +128,7 @@ impl Querier {
             functions.truncate(FUNCTIONS_MAX);
             let mut to = source.destination();
             to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
-            let pod = LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS)
+            let pod = LabelMeaning::list_label_names(&LabelMeaning::PROCESS_IDENTITY)
                 .find_map(|name| Some((name, largest.labels.get(name)?)));
             report.parts.push(TraceSamplesInService {
                 title: source.title(),
@@ -164,7 +164,7 @@ impl Querier {
         let mut dots = Vec::new();
         for selection in source.selections() {
             let query = HeatmapQuery { selection, group_by: Vec::new(), step_ms: 1, kind, labels: true };
-            let groups: Vec<HeatmapDotsForGroupByValues> = self.execute(caller, PartialQuery::Heatmap(query)).await?;
+            let groups: Vec<HeatmapDotGroup> = self.execute(caller, PartialQuery::Heatmap(query)).await?;
             dots.extend(groups.into_iter().flat_map(|group| group.dots).filter(|dot| dot.value != 0));
         }
         Ok(dots)

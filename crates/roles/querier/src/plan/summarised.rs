@@ -10,9 +10,7 @@ use std::sync::Arc;
 use flamelake_catalog::{ServiceWithProfileTypes, Ulid};
 use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
-use flamelake_model::service_list::{
-    derive_labels_from_service_and_profile_type, requested_labels_if_answerable_from_service_list,
-};
+use flamelake_model::service_list::{labels_from_service_and_type, service_list_query_labels};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
 
@@ -28,7 +26,7 @@ impl Plan {
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
-            match requested_labels_if_answerable_from_service_list(&query) {
+            match service_list_query_labels(&query) {
                 Some(names) => self.list_services(catalog, &query, names).await?,
                 None => self.count_rows(catalog, &query, samples_max).await,
             }
@@ -125,10 +123,7 @@ fn list(
 ) -> Result<PartialResult, StatusError> {
     let mut sets = BTreeSet::new();
     for service in services {
-        let all = service
-            .profile_types
-            .iter()
-            .map(|id| derive_labels_from_service_and_profile_type(&service.name, id, names));
+        let all = service.profile_types.iter().map(|id| labels_from_service_and_type(&service.name, id, names));
         sets.extend(all.filter(|set| !set.is_empty()));
         ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes())
             .check_label_count(sets.len())?;

@@ -14,7 +14,7 @@ use http::{HeaderMap, StatusCode, header};
 
 use super::params::Params;
 use crate::Querier;
-use crate::service::{AnswerWithMissingDataList, Caller};
+use crate::service::{AnswerWithMissingData, Caller};
 
 /// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ impl Prometheus {
         call: &ApiRequest,
         method: &'static str,
         work: BoxFuture<'_, Result<T, StatusError>>,
-    ) -> Result<AnswerWithMissingDataList<T>, ApiError> {
+    ) -> Result<AnswerWithMissingData<T>, ApiError> {
         let timeout = call.params.duration("timeout")?;
         let mut begun = false;
         let begin = async {

@@ -24,7 +24,7 @@ use crate::Querier;
 use crate::merge::run_blocking;
 use crate::range_cut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::AnswerWithMissingDataList;
+use crate::service::AnswerWithMissingData;
 
 /// The maximum size of a form body.
 const FORM_BYTES_MAX: usize = 1 << 20;
@@ -125,7 +125,7 @@ async fn evaluate(
     let request = state.build_request(call, query, steps, instant)?;
     let source = ProfileSource::new(&state.querier, &call.caller);
     let work = promql::evaluate_to_json(&source, request, limit);
-    let AnswerWithMissingDataList { value: PrometheusResponseData { data, is_cut }, excluded } =
+    let AnswerWithMissingData { value: PrometheusResponseData { data, is_cut }, excluded } =
         state.run(call, method, Box::pin(work)).await?;
     Ok(answer(&data, &excluded, is_cut, source.warnings()))
 }
@@ -178,11 +178,11 @@ async fn series(
 
 async fn list_response(
     call: &ApiRequest,
-    strings: AnswerWithMissingDataList<Vec<String>>,
+    strings: AnswerWithMissingData<Vec<String>>,
     write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let AnswerWithMissingDataList { value: strings, excluded } = strings;
+    let AnswerWithMissingData { value: strings, excluded } = strings;
     let is_cut = strings.len() > limit;
     let encode = move || {
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();

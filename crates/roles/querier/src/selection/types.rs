@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
-    MeasurementKind, group_types_by_measurement, is_preferred_over_duplicate_type, is_related_measurement,
-    is_same_measurement, most_common_profile_type, resolve_profile_types, usual_profile_type_if_kind_is_missing,
-    warning_if_memory_resolved_to_allocations,
+    MeasurementKind, group_types_by_measurement, is_preferred_duplicate, is_related_measurement, is_same_measurement,
+    memory_fallback_warning, most_common_profile_type, resolve_profile_types, usual_type_if_missing,
 };
 use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::report::{MeasurementKindList, MeasurementKindRow};
@@ -87,9 +86,7 @@ impl Querier {
         // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
         // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
         // return its allocations instead.
-        if let Some(id) =
-            usual_profile_type_if_kind_is_missing(&name, &stored.ids()).filter(|_| !stored.services.is_empty())
-        {
+        if let Some(id) = usual_type_if_missing(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
@@ -105,15 +102,12 @@ impl Querier {
         }
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
-        notes.extend(
-            warning_if_memory_resolved_to_allocations(&name, &ids)
-                .map(|text| QueryResultCaveat::new("other_types", text)),
-        );
+        notes.extend(memory_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
         notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
-            for preferred in ids.iter().filter(|preferred| is_preferred_over_duplicate_type(preferred, id)) {
+            for preferred in ids.iter().filter(|preferred| is_preferred_duplicate(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];

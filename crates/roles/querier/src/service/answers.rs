@@ -11,10 +11,10 @@ use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_index::FunctionSearchResult;
 use flamelake_model::function_series::FunctionSeriesResult;
 use flamelake_model::function_sums::SelfAndTotalByFunction;
-use flamelake_model::heatmap::HeatmapDotsForGroupByValues;
+use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{CallTreeSet, HeaviestNodesOfAllServers};
+use flamelake_model::top_k::{CallTreeSet, GlobalTopK};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
@@ -50,7 +50,7 @@ result_payloads! {
     Tree(Tree),
     Pprof(Vec<u8>),
     TimeSeries(Vec<PartialTimeSeries>),
-    Heatmap(Vec<HeatmapDotsForGroupByValues>),
+    Heatmap(Vec<HeatmapDotGroup>),
     TimeSpan(Option<TimeSpan>),
     FunctionSeries(FunctionSeriesResult),
     Functions(FunctionSearchResult),
@@ -135,7 +135,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<v1::FlameGraph, StatusError> {
-        Ok(self.draw(caller, input, HeaviestNodesOfAllServers::flame_graph, FlameGraph::new).await?.into())
+        Ok(self.draw(caller, input, GlobalTopK::flame_graph, FlameGraph::new).await?.into())
     }
 
     /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
@@ -152,7 +152,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        of_top_k: fn(&HeaviestNodesOfAllServers<1>) -> T,
+        of_top_k: fn(&GlobalTopK<1>) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<T, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;
@@ -242,8 +242,7 @@ impl Querier {
     ) -> Result<Vec<types::HeatmapSeries>, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let groups: Vec<HeatmapDotsForGroupByValues> =
-            self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
+        let groups: Vec<HeatmapDotGroup> = self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
         run_blocking(move || heatmap::render(&groups, &checked)).await?
     }
 

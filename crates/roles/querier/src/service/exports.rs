@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::top_k::HeaviestNodesOfOneServer;
+use flamelake_model::top_k::LocalTopK;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, ExpectedTruncationResult, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -82,7 +82,7 @@ impl Querier {
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
-        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_shown_path_list()?, top_k))) {
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_visible_call_paths()?, top_k))) {
             let expected = ExpectedTruncationResult {
                 total: top_k.total(),
                 threshold: top_k.smallest_shown_total(),
@@ -113,7 +113,7 @@ impl Querier {
         &self,
         caller: &Caller,
         checked: CheckedPprof,
-        shown: Option<Arc<HeaviestNodesOfOneServer>>,
+        shown: Option<Arc<LocalTopK>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };

@@ -25,10 +25,8 @@ impl Querier {
                 Some(state) => state.blocks.values().any(|block| block.is_hourly && start <= block_hours(block).1),
                 None => start < now.0.0 - 2 * HOUR_MS,
             };
-            let is_due = self
-                .tenant_limits(tenant)
-                .age_when_profiles_are_summed_hourly()
-                .is_some_and(|age| start < now.before(age).0);
+            let is_due =
+                self.tenant_limits(tenant).hourly_aggregation_age().is_some_and(|age| start < now.before(age).0);
             // Do not load the catalog if the range's start is 0, which means "not set". Such a request is either rejected, or covers only
             // the last hour.
             if start != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }

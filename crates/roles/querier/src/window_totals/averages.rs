@@ -41,9 +41,9 @@ impl Querier {
             return Ok(Vec::new());
         }
         if total.measure != AggregationMethod::Average {
-            return Err(StatusError::from_error_with_code(
-                &RecordingRuleAggregation::error_for_type_that_cannot_be_averaged(&query.profile_type),
-            ));
+            return Err(StatusError::from_error_with_code(&RecordingRuleAggregation::cannot_average_error(
+                &query.profile_type,
+            )));
         }
         let groups =
             if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.values_by_label_group() };

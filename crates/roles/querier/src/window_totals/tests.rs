@@ -53,7 +53,7 @@ impl IngesterQueryApi for Profiles {
             PartialQuery::FunctionSeries(query) => {
                 let FunctionSelector::Names(names) = &query.functions else { panic!("one function") };
                 let point = |(timestamp, total)| FunctionPoint { timestamp, self_value: 7, total: total + 2 };
-                let functions = names.iter().map(|name| TimeSeriesOfFunction {
+                let functions = names.iter().map(|name| FunctionTimeSeries {
                     group: vec![Some(name.clone())],
                     function: name.clone(),
                     points: values.map(point).to_vec(),
@@ -105,7 +105,7 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
     };
     let expected = LabelGroupTotal { group: vec![Some(group.to_owned())], total };
     let answer = querier.window_totals(query).await.unwrap();
-    assert_eq!(answer, AnswerWithMissingDataList { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
+    assert_eq!(answer, AnswerWithMissingData { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
 }
 
 #[tokio::test]
@@ -169,7 +169,7 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     for (second, is_confirmed, is_silent) in cases {
         let tenant = TenantId::parse("a").unwrap();
         let start_ms = second * 1000;
-        let query = IsTimeRangeEmptyQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
+        let query = TimeRangeEmptinessQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
         assert_eq!(querier.is_silent(query).await, is_silent, "after second {second}, confirmed: {is_confirmed}");
     }
 }

@@ -19,11 +19,10 @@ use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CallTrie, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees, HeaviestNodesOfAllServers,
-    HeaviestNodesRequest, TopKSearchOutcome,
+    CachedCallTries, CallTrie, CompleteTreeConditions, GlobalTopK, HeaviestNodesRequest, TopKSearchOutcome,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute};
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
@@ -106,11 +105,8 @@ struct World {
 
 impl World {
     async fn new(fleet: Fleet) -> Self {
-        let bucket = Bucket::from_store(
-            Arc::new(InMemory::new()),
-            RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::default(),
-        );
+        let bucket =
+            Bucket::from_store(Arc::new(InMemory::new()), RetryPolicy::single_attempt(), BucketDependencies::default());
         let tenant = TenantId::anonymous();
         let mut services = Vec::from_iter(0..fleet.services);
         services.sort_by_key(ToString::to_string);
@@ -184,13 +180,13 @@ impl World {
         let PartialResult::Tree(expected) = self.query_without_cache(&whole).await else { panic!("not a tree") };
         let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
-            let known = Arc::new(CallTriesCachedByQuerier::from_tries(self.known_tries.clone()));
-            demand.whole = Some(ConditionsForSendingCompleteTrees { bytes_max: self.fleet.offer_bytes, known });
+            let known = Arc::new(CachedCallTries::from_tries(self.known_tries.clone()));
+            demand.whole = Some(CompleteTreeConditions { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_from_other_process()).cloned());
-            match HeaviestNodesOfAllServers::find([trees], MAX_NODES, &demand) {
+            match GlobalTopK::find([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
                     return assert_eq!(
                         top_k.flame_graph(),

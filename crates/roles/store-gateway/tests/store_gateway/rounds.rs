@@ -22,7 +22,7 @@ use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{BlockReadPlan, execute};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
@@ -123,7 +123,7 @@ impl World {
         let faults = StorageFaults::default();
         let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let deps = BucketClockAndMetricsRegistry::new(SystemClock::shared(), &registry);
+        let deps = BucketDependencies::new(SystemClock::shared(), &registry);
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), deps);
         for block in blocks {
             for (name, bytes) in &block.files {

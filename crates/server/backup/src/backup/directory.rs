@@ -57,7 +57,7 @@ impl Run<'_> {
         }
         // Always verify the change records from which the list of tenants and tokens is built. One damaged byte would make a restored
         // server refuse all tenants.
-        copies.distrust(|key| directory.is_key_of_change_needed_to_rebuild_copy(key));
+        copies.distrust(|key| directory.is_required_change_key(key));
 
         let mut index = storage.list_directory(directory).await?;
         index.objects = copies.store_documents(&index.objects).await?;

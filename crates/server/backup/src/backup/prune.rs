@@ -14,7 +14,7 @@ use futures::stream::{self, StreamExt as _};
 
 use super::copies::keep_by_checksum;
 use super::expiry::{self, SnapshotDecision};
-use super::{BackupFailuresAndErasures, BackupRequest, TENANTS_AT_ONCE};
+use super::{BackupReport, BackupRequest, TENANTS_AT_ONCE};
 use crate::format_timestamp;
 use crate::history::History;
 use crate::index::{BY_CHECKSUM, Index, IndexEntry};
@@ -58,7 +58,7 @@ impl BackupRequest<'_> {
         &self,
         history: History<'_>,
         writing: &Lease<'_>,
-        outcomes: &mut BackupFailuresAndErasures,
+        outcomes: &mut BackupReport,
     ) -> anyhow::Result<()> {
         if !history.damaged.is_empty() && !self.force_replace {
             for key in &history.damaged {
@@ -86,7 +86,7 @@ impl BackupRequest<'_> {
         &self,
         history: History<'_>,
         leases: Leases<'_>,
-        outcomes: &mut BackupFailuresAndErasures,
+        outcomes: &mut BackupReport,
     ) -> anyhow::Result<()> {
         let History { manifests, damaged, .. } = history;
         let times = Vec::from_iter(manifests.iter().map(|manifest| manifest.at_ms));

@@ -55,7 +55,7 @@ impl<'a> Census<'a> {
     pub(super) async fn new(transfer: &'a Transfer<'a>, mut damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
         let storage = transfer.run.request.storage;
         let target = &transfer.target.tenant;
-        let mut state = storage.catalog.load_and_list_catalog_objects(target).await?.as_ref().clone();
+        let mut state = storage.catalog.load_with_full_loss_check(target).await?.as_ref().clone();
         damaged.extend(storage.catalog.incomplete_blocks(target, &state).await?);
         let logged = transfer.run.build_logged_blocks(&transfer.run.storage_logs, target, &mut state).await?;
         let retention_ns = transfer.settings.retention().and_then(|retention| i64::try_from(retention.as_nanos()).ok());

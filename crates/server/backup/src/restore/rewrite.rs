@@ -39,8 +39,7 @@ impl Transfer<'_> {
         let mut folder = None;
         for Delete { id, predicate, .. } in self.list_deletes_of(&source.meta) {
             let Some(block) = &rest else { break };
-            if !block.place.catalog.check_which_predicates_match_block(tenant, block.meta.ulid, &[predicate]).await?[0]
-            {
+            if !block.place.catalog.which_predicates_match(tenant, block.meta.ulid, &[predicate]).await?[0] {
                 continue;
             }
             // If a previous delete request has rewritten the block, it is already in the temporary folder. Otherwise copy it there.
@@ -82,7 +81,7 @@ impl Transfer<'_> {
             bucket: &staged.place.bucket,
             tenant: &staged.tenant,
             source: &staged.meta,
-            result: staged.place.catalog.next_block_id_after_replaced_blocks(catalog, &[staged.meta.ulid]),
+            result: staged.place.catalog.next_replacement_block_id(catalog, &[staged.meta.ulid]),
             is_format_2: catalog.is_format_2_or_later(),
             rows_bytes_max: ROWS_BYTES_MAX,
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_backup::BackupFailuresAndErasures;
+use flamelake_backup::BackupReport;
 use flamelake_model::TenantId;
 use flamelake_object_storage::backup_status::{ALL_TENANTS_PLACEHOLDER, BackupOutcome, BackupRunResult};
 
@@ -18,7 +18,7 @@ pub(super) struct Job {
 
 impl Job {
     /// Builds the status record. `outcomes` is `None` if the whole run has failed.
-    pub(super) fn to_run(&self, outcomes: Option<&BackupFailuresAndErasures>, ended_ms: i64) -> BackupRunResult {
+    pub(super) fn to_run(&self, outcomes: Option<&BackupReport>, ended_ms: i64) -> BackupRunResult {
         let common = match outcomes {
             _ if !self.is_watched => BackupOutcome::Retired,
             Some(outcomes) if !outcomes.has_shared_fault => BackupOutcome::Succeeded,

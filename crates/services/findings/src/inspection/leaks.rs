@@ -2,8 +2,8 @@
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
 use flamelake_analysis::watch::{
-    DetectableLeaks, LEAK_WINDOW_MS, LeakCheckPlan, LeakSite, LeakVerdict, MeasuredResource, MemoryOrGoroutineLeak,
-    ProfileSelection, find_leak_sites,
+    DetectableLeaks, LEAK_WINDOW_MS, LeakCheckPlan, LeakSite, LeakVerdict, MeasuredResource, ProfileSelection,
+    ResourceLeak, find_leak_sites,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -91,7 +91,7 @@ impl Inspection<'_> {
             probes.push(sites);
         }
         let known = self.known_leaks(profiled, plan.window.until_ms);
-        let mut functions = plan.choose_possibly_leaking_functions(&probes);
+        let mut functions = plan.choose_leak_suspects(&probes);
         functions.retain(|function| known.iter().all(|old| old.function != *function));
         functions.splice(0..0, known.iter().map(|old| old.function.clone()));
         let mut sums = Vec::new();
@@ -128,7 +128,7 @@ impl Inspection<'_> {
         profiled: &ProfiledFleet,
         plan: &LeakCheckPlan,
         function: &str,
-        leak: MemoryOrGoroutineLeak,
+        leak: ResourceLeak,
     ) -> Finding {
         let is_memory = profiled.subject != MeasuredResource::Goroutines;
         Finding {

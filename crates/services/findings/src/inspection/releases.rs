@@ -4,9 +4,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{EnvironmentVerdict, FindingEvidence, Release, ReleaseVerdict};
-use flamelake_analysis::watch::{
-    MeasuredResource, NoVerdictReason, RELEASE_RUNTIME_BEFORE_PASS_MIN_MS, Rollout, RolloutOutcome,
-};
+use flamelake_analysis::watch::{MeasuredResource, NoVerdictReason, RELEASE_SOAK_MIN_MS, Rollout, RolloutOutcome};
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::{Inspection, InspectionTrigger, to_scope};
@@ -98,8 +96,7 @@ impl Inspection<'_> {
             // Schedule the next check after half of the release's current age, so that checks become less frequent. For example, a release
             // that is 20 minutes old is checked again in 10 minutes. Never schedule it later than the moment at which the release has run
             // long enough to pass.
-            let mut next_ms =
-                (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS);
+            let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_SOAK_MIN_MS);
             if let Some(error) = failure.filter(|_| new.verdict != ReleaseVerdict::Fail) {
                 // Show clients only the error code. The full message may name blocks and servers of the cluster, so it is only logged.
                 new.reason =

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use flamelake_api::roles::IsTimeRangeEmptyQuery;
+use flamelake_api::roles::TimeRangeEmptinessQuery;
 use flamelake_model::TenantId;
 use flamelake_model::recording_rule::is_configured_rule_id;
 
@@ -59,8 +59,12 @@ impl Ruler {
             // `recording-rules.catch-up`, so that they can be evaluated.
             let age_ms = end_ms - silence.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
-            let query =
-                IsTimeRangeEmptyQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
+            let query = TimeRangeEmptinessQuery {
+                tenant: tenant.clone(),
+                start_ms: silence.confirmed_ms,
+                end_ms,
+                is_confirmed,
+            };
             if !self.is_silent(query).await {
                 return None;
             }
@@ -79,7 +83,7 @@ impl Ruler {
         Some(pause)
     }
 
-    async fn is_silent(&self, query: IsTimeRangeEmptyQuery) -> bool {
+    async fn is_silent(&self, query: TimeRangeEmptinessQuery) -> bool {
         let _turn = self.turns.acquire().await;
         tokio::select! {
             biased;

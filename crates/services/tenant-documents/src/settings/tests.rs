@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use object_store::memory::InMemory;
 
@@ -12,8 +12,7 @@ use super::*;
 fn service() -> (TenantSettingsService, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    let bucket =
-        Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
+    let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
     (TenantSettingsService::new(bucket, SystemClock::shared(), flamelake_model::TenantLives::default()), faults)
 }
 

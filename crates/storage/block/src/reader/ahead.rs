@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
@@ -42,7 +42,7 @@ pub enum SampleReadMode {
     /// The query needs only the sum per stack. It calls [`BlockReader::read_summed_samples`], which can use precomputed sums (rollups).
     Summed,
     /// The query needs the samples of each profile. It calls [`BlockReader::read_sample_batches`] with these columns.
-    Each(OptionalSampleColumnsToRead),
+    Each(OptionalSampleColumns),
 }
 
 /// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads
@@ -74,7 +74,7 @@ pub(super) struct TableRows {
 impl PartitionDataToRead {
     /// Whether the query reads span or trace ids, which are never cached.
     fn has_ids(&self) -> bool {
-        matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != OptionalSampleColumnsToRead::default())
+        matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != OptionalSampleColumns::default())
     }
 
     /// Returns the columns that the query reads of a table. The list is empty if it does not read the table.
@@ -172,7 +172,7 @@ impl BlockReader {
     ///
     /// If they are cached, [`read_ahead`](Self::read_ahead) fetches no samples. [`plan_sample_fetch`](Self::plan_sample_fetch) then selects
     /// exactly the samples that are needed.
-    pub fn is_series_and_profile_index_cached(&self, partition_numbers: &[u16]) -> bool {
+    pub fn is_index_cached(&self, partition_numbers: &[u16]) -> bool {
         let has = |part: &u16| {
             let has_rollups = self.has_rollups(*part).unwrap_or(false);
             self.kept(*part).is_ok_and(|kept| {
@@ -187,7 +187,7 @@ impl BlockReader {
     fn table_rows(&self, parts: &[u16], needs: PartitionDataToRead) -> Result<Vec<TableRows>, ReadError> {
         let mut room = self.sample_room();
         let mut wanted = Vec::new();
-        let has_index = self.is_series_and_profile_index_cached(parts);
+        let has_index = self.is_index_cached(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
             // If the lists of series and profiles are cached, fetch no samples here. `plan_sample_fetch` can then select exactly the rows
@@ -219,8 +219,8 @@ impl BlockReader {
         Ok(wanted)
     }
 
-    /// Estimates the memory that [`load_series_and_profile_index`](Self::load_series_and_profile_index) will use.
-    pub fn estimate_series_and_profile_index_bytes(&self) -> usize {
+    /// Estimates the memory that [`load_index`](Self::load_index) will use.
+    pub fn estimate_index_bytes(&self) -> usize {
         let count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         let of = |partition: &PartitionMeta| {
             let profiles = count(partition.profiles).saturating_mul(size_of::<ProfileRow>());
@@ -231,7 +231,7 @@ impl BlockReader {
 
     /// Reads and caches the series and profiles of all partitions, so that later queries can start with the samples.
     #[boxed]
-    pub async fn load_series_and_profile_index(&self) -> Result<(), ReadError> {
+    pub async fn load_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
         let needs = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
         for run in self.group_partitions_for_read_ahead(&parts, needs)? {
@@ -249,7 +249,7 @@ impl BlockReader {
     ///
     /// If there are very many profiles, only the series are fetched. Their labels then narrow down which profiles are needed.
     #[boxed]
-    pub async fn prefetch_series_and_profile_index(
+    pub async fn prefetch_index(
         &self,
         partition_numbers: &[u16],
         data_to_read: PartitionDataToRead,

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::OnceLock;
 
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use tokio::sync::OnceCell;
 
 use super::index::PartitionIndex;
@@ -71,7 +71,7 @@ impl BlockReader {
                             Table::Samples,
                             Some(index),
                             &batch,
-                            OptionalSampleColumnsToRead::default(),
+                            OptionalSampleColumns::default(),
                             sink,
                         )
                         .await?;
@@ -123,8 +123,7 @@ impl BlockReader {
         let first = self.rows(part, table)?.start;
         let read = async {
             let in_file = first + rows.start..first + rows.end;
-            let mut samples =
-                self.read_samples(part, table, &[in_file], OptionalSampleColumnsToRead::default()).await?;
+            let mut samples = self.read_samples(part, table, &[in_file], OptionalSampleColumns::default()).await?;
             for (series, own) in of_series.filter(|(_, own)| !own.is_empty()) {
                 samples.multiply(in_memory(&(own.start - rows.start..own.end - rows.start)), index.scale(series));
             }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use arrow_array::types::{Int64Type, UInt32Type, UInt64Type};
 use arrow_array::{Array, FixedSizeBinaryArray};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 
 use super::ReadError;
@@ -25,7 +25,7 @@ pub(super) struct Samples {
 }
 
 /// Returns the names of the columns to read.
-pub(super) fn column_names(columns: OptionalSampleColumnsToRead) -> Vec<&'static str> {
+pub(super) fn column_names(columns: OptionalSampleColumns) -> Vec<&'static str> {
     let mut names = vec!["stack", "value"];
     names.extend(columns.spans.then_some("span_id"));
     names.extend(columns.traces.then_some("trace_id"));
@@ -37,7 +37,7 @@ impl Samples {
     /// factor of their series.
     pub(super) fn decode(
         columns: &Columns<'_>,
-        wanted: OptionalSampleColumnsToRead,
+        wanted: OptionalSampleColumns,
         stack_count: u32,
     ) -> Result<Self, ReadError> {
         let stacks = columns.numbers::<UInt32Type>("stack")?;

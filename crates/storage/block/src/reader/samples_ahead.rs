@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::OptionalSampleColumnsToRead;
+use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_runtime::boxed;
 
 use super::ahead::{PartitionDataToRead, ReadAheadGuard, SampleReadMode, TableRows, push, try_reserve};
@@ -14,13 +14,13 @@ use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};
-use crate::sums::QueryRangeInIntervals;
+use crate::sums::BucketedTimeRange;
 use crate::table::Table;
 
 /// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
 #[derive(Debug, Default)]
 pub struct SampleFetchPlan {
-    columns: OptionalSampleColumnsToRead,
+    columns: OptionalSampleColumns,
     /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
@@ -53,7 +53,7 @@ impl SampleFetchPlan {
     /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first
     /// partition is included even if it is larger. `partition_numbers` must be ascending.
     #[boxed]
-    pub async fn first_partitions_within_byte_limit<'p>(
+    pub async fn partitions_that_fit<'p>(
         &self,
         reader: &BlockReader,
         partition_numbers: &'p [u16],
@@ -100,7 +100,7 @@ impl SampleFetchPlan {
             }
         }
         let mut columns = self.columns;
-        if columns != OptionalSampleColumnsToRead::default() && !samples.is_empty() {
+        if columns != OptionalSampleColumns::default() && !samples.is_empty() {
             columns = reader.table(Table::Samples).await?.present_columns(columns, &samples);
         }
         let of = |table, columns, rows: Vec<Range<u64>>| {
@@ -108,8 +108,8 @@ impl SampleFetchPlan {
         };
         let wanted = [
             of(Table::Samples, columns, samples),
-            of(Table::RollupSamples, OptionalSampleColumnsToRead::default(), sums),
-            of(Table::ServiceSamples, OptionalSampleColumnsToRead::default(), of_service),
+            of(Table::RollupSamples, OptionalSampleColumns::default(), sums),
+            of(Table::ServiceSamples, OptionalSampleColumns::default(), of_service),
         ];
         Ok(wanted.into_iter().flatten().collect())
     }
@@ -144,7 +144,7 @@ impl BlockReader {
     ) -> Result<SampleFetchPlan, ReadError> {
         let columns = match read_mode {
             SampleReadMode::Each(columns) => columns,
-            SampleReadMode::Summed => OptionalSampleColumnsToRead::default(),
+            SampleReadMode::Summed => OptionalSampleColumns::default(),
         };
         let mut plan = SampleFetchPlan { columns, room: self.sample_room(), ..SampleFetchPlan::default() };
         for (part, series) in series_by_partition {
@@ -164,7 +164,7 @@ impl BlockReader {
     pub async fn plan_service_rollup_fetch(
         &self,
         series_by_partition: &[(u16, &[u32])],
-        intervals: QueryRangeInIntervals,
+        intervals: BucketedTimeRange,
     ) -> Result<SampleFetchPlan, ReadError> {
         let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
         for &(part, series) in series_by_partition.iter().filter(|(_, series)| !series.is_empty()) {
@@ -231,7 +231,7 @@ impl BlockReader {
         } else {
             (pieces(index, series, from, to), true)
         };
-        if plan.columns != OptionalSampleColumnsToRead::default() {
+        if plan.columns != OptionalSampleColumns::default() {
             return Ok(MissingRows {
                 part,
                 samples: singles.iter().map(Piece::rows).collect(),

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 
 use super::cached_samples::group_by_run;
@@ -121,8 +121,7 @@ impl BlockReader {
             PieceOrigin::Service(part) => (part, Table::ServiceSamples),
         };
         for batch in batches(&missing, BATCH_SAMPLES_MAX) {
-            let read =
-                self.read_batch(part, table, index, &batch, OptionalSampleColumnsToRead::default(), sink).await?;
+            let read = self.read_batch(part, table, index, &batch, OptionalSampleColumns::default(), sink).await?;
             for (piece, rows) in piece_positions(&batch) {
                 self.pieces.insert(origin, piece.rows(), &read.stacks[rows.clone()], &read.values[rows]);
             }

@@ -12,7 +12,7 @@ use super::piece_cache::PieceOrigin;
 use super::rollups::{ROLLUP_COLUMNS, Rollup, Rollups, as_pieces, as_profiles};
 use super::{BlockReader, ReadError};
 use crate::sums::{
-    ProfileTotalsRow, ProfileTotalsSectionId, ProfileTotalsSectionKind, QueryRangeInIntervals, SECTIONS, time_range_ms,
+    BucketedTimeRange, ProfileTotalsRow, ProfileTotalsSectionId, ProfileTotalsSectionKind, SECTIONS, time_range_ms,
 };
 use crate::table::{PUSH_COLUMNS, Table};
 
@@ -68,7 +68,7 @@ impl BlockReader {
         &self,
         partition_number: u16,
         series_index: u32,
-        range: QueryRangeInIntervals,
+        range: BucketedTimeRange,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Gaps, ReadError> {
         let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
@@ -89,7 +89,7 @@ impl BlockReader {
         &self,
         part: u16,
         series: u32,
-        range: QueryRangeInIntervals,
+        range: BucketedTimeRange,
     ) -> Result<(Vec<(u32, Rollup)>, Gaps), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
 use arrow_array::{Array, RecordBatch};
-use flamelake_model::rows::OptionalSampleColumnsToRead;
+use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_runtime::boxed;
 use parking_lot::Mutex;
 use parquet::arrow::ProjectionMask;
@@ -173,12 +173,8 @@ impl TableReader {
     }
 
     /// Narrows the optional sample columns to those that may have values in these rows.
-    pub(super) fn present_columns(
-        &self,
-        columns: OptionalSampleColumnsToRead,
-        rows: &[Range<u64>],
-    ) -> OptionalSampleColumnsToRead {
-        OptionalSampleColumnsToRead {
+    pub(super) fn present_columns(&self, columns: OptionalSampleColumns, rows: &[Range<u64>]) -> OptionalSampleColumns {
+        OptionalSampleColumns {
             spans: columns.spans && self.has_values("span_id", rows),
             traces: columns.traces && self.has_values("trace_id", rows),
         }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use flamelake_block::reader::BlockReader;
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_testkit::{cargo_package_dir, tools};
 
@@ -31,7 +31,7 @@ async fn sums(reader: &BlockReader) -> BTreeMap<(String, String, String), i64> {
         let from = TimestampNs(i64::MIN);
         let to = TimestampNs(i64::MAX);
         reader
-            .read_sample_batches(partition.part, &all, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
+            .read_sample_batches(partition.part, &all, from, to, OptionalSampleColumns::default(), &mut sink)
             .await
             .unwrap();
     }

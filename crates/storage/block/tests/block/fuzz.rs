@@ -7,7 +7,7 @@ use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta};
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, block_folder};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_object_storage::Bucket;
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
@@ -77,7 +77,7 @@ async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError>
         let functions = reader.read_partition_symbols(part, SymbolDetailLevel::Functions).await?;
         let locations = reader.read_partition_symbols(part, SymbolDetailLevel::Locations).await?;
         for spans in [false, true] {
-            let columns = OptionalSampleColumnsToRead { spans, traces: spans };
+            let columns = OptionalSampleColumns { spans, traces: spans };
             let mut sink = |batch: SampleBatch<'_>| {
                 for row in batch.profiles {
                     let rows = row.samples_start as usize..row.samples_end as usize;

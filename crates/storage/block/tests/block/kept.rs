@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::reader::BlockReader;
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 
 use crate::rollups::with_rollups;
 use crate::support::{Shape, open, partition, store, write};
@@ -25,10 +25,9 @@ async fn sums(reader: &BlockReader, series: &[u32], rolled: bool) -> Sums {
     let to = TimestampNs(i64::MAX);
     match rolled {
         true => reader.read_summed_samples(0, series, from, to, &mut sink).await.unwrap(),
-        false => reader
-            .read_sample_batches(0, series, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
-            .await
-            .unwrap(),
+        false => {
+            reader.read_sample_batches(0, series, from, to, OptionalSampleColumns::default(), &mut sink).await.unwrap()
+        }
     }
     sums
 }

@@ -6,7 +6,7 @@ use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, SampleReadMode};
 use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use proptest::prelude::*;
 
 use crate::support::{Shape, ULID, open, partition, store, tenant, write};
@@ -44,10 +44,7 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
     if rolled {
         reader.read_summed_samples(0, &series, from, to, &mut sink).await.unwrap();
     } else {
-        reader
-            .read_sample_batches(0, &series, from, to, OptionalSampleColumnsToRead::default(), &mut sink)
-            .await
-            .unwrap();
+        reader.read_sample_batches(0, &series, from, to, OptionalSampleColumns::default(), &mut sink).await.unwrap();
     }
     (sums, rows)
 }
@@ -152,10 +149,7 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
         }
         vec![rows]
     };
-    let long = finish(
-        BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_multi_hour_rollups_and_service_sums(),
-        over_two_days(),
-    );
+    let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_range_sums(), over_two_days());
     let long = store(&long.files).await;
     let short = store(&with_rollups(over_two_days()).files).await;
     let long = open(&long).await.unwrap();

@@ -1,7 +1,7 @@
 //! Round trips: what was written is read back, by rows, names, time and series.
 
 use flamelake_model::TimestampNs;
-use flamelake_model::rows::{OptionalSampleColumnsToRead, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_symbols::SymbolDetailLevel;
 use proptest::prelude::*;
 
@@ -77,7 +77,7 @@ fn one_series_is_read_without_the_others() {
             by_series[batch.series as usize].1.extend_from_slice(batch.values);
         };
         whole
-            .read_sample_batches(0, &all, times.0, times.1, OptionalSampleColumnsToRead::default(), &mut sink)
+            .read_sample_batches(0, &all, times.0, times.1, OptionalSampleColumns::default(), &mut sink)
             .await
             .unwrap();
         for series in [5, 2, 7] {
@@ -92,7 +92,7 @@ fn one_series_is_read_without_the_others() {
                 &[series, series],
                 times.0,
                 times.1,
-                OptionalSampleColumnsToRead { spans: true, traces: false },
+                OptionalSampleColumns { spans: true, traces: false },
                 &mut sink,
             )
             .await
@@ -101,7 +101,7 @@ fn one_series_is_read_without_the_others() {
         }
         // Unknown series have no rows, an unknown partition is an error.
         let mut nothing = |_: SampleBatch<'_>| panic!("no such series");
-        part.read_sample_batches(0, &[99], times.0, times.1, OptionalSampleColumnsToRead::default(), &mut nothing)
+        part.read_sample_batches(0, &[99], times.0, times.1, OptionalSampleColumns::default(), &mut nothing)
             .await
             .unwrap();
         assert!(part.read_partition_series(1).await.is_err());

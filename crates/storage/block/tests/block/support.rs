@@ -7,7 +7,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, block_folder, write_block};
-use flamelake_model::rows::{OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesRows};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::Mapping;
@@ -211,7 +211,7 @@ pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i6
     let mut sink = |batch: SampleBatch<'_>| {
         without_spans.extend(batch.stacks.iter().copied().zip(batch.values.iter().copied()));
     };
-    reader.read_sample_batches(part, &all, from, to, OptionalSampleColumnsToRead::default(), &mut sink).await?;
+    reader.read_sample_batches(part, &all, from, to, OptionalSampleColumns::default(), &mut sink).await?;
     let mut with_spans = Vec::new();
     let mut sink = |batch: SampleBatch<'_>| {
         with_spans.extend(batch.stacks.iter().copied().zip(batch.values.iter().copied()));
@@ -229,7 +229,7 @@ pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i6
         }
     };
     reader
-        .read_sample_batches(part, &all, from, to, OptionalSampleColumnsToRead { spans: true, traces: true }, &mut sink)
+        .read_sample_batches(part, &all, from, to, OptionalSampleColumns { spans: true, traces: true }, &mut sink)
         .await?;
     assert_eq!(with_spans, without_spans);
     out.sort();

@@ -12,7 +12,7 @@ use flamelake_catalog::{
 };
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
@@ -32,10 +32,7 @@ fn store_on(bucket: &Bucket, clock: SharedClock) -> CatalogStore {
 fn faulty_bucket() -> (Bucket, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (
-        Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default()),
-        faults,
-    )
+    (Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default()), faults)
 }
 
 fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {

@@ -7,7 +7,7 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, StoredCommit, Ulid};
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use object_store::memory::InMemory;
 use prometheus::Registry;
@@ -108,11 +108,8 @@ async fn run(seed: u64) {
     let inner = Arc::new(InMemory::new());
     let store = Arc::new(FaultyStore::new(Arc::clone(&inner) as _, faults.clone()));
     let catalog = || {
-        let bucket = Bucket::from_store(
-            Arc::clone(&store) as _,
-            RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::default(),
-        );
+        let bucket =
+            Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::single_attempt(), BucketDependencies::default());
         let config = CatalogConfig { checkpoint_every: 5, ..CatalogConfig::default() };
         CatalogStore::new(bucket, SystemClock::shared(), config, &Registry::new())
     };
@@ -131,11 +128,8 @@ async fn run(seed: u64) {
 
 /// The invariant must also hold at every version that a reader could have seen.
 async fn check_every_version(store: &Arc<FaultyStore>) {
-    let bucket = Bucket::from_store(
-        Arc::clone(store) as _,
-        RetryPolicy::single_attempt(),
-        BucketClockAndMetricsRegistry::default(),
-    );
+    let bucket =
+        Bucket::from_store(Arc::clone(store) as _, RetryPolicy::single_attempt(), BucketDependencies::default());
     let mut covered = 0;
     let mut blocks = BTreeMap::new();
     for entry in bucket.list("tenants/t/catalog/").await.unwrap() {

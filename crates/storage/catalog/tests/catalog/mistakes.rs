@@ -12,7 +12,7 @@ use flamelake_catalog::{
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::{Clock as _, SystemClock};
 use flamelake_testkit::{FakeClock, seeded_rng};
 use object_store::memory::InMemory;
@@ -40,11 +40,7 @@ impl Installation {
     fn new() -> Self {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket = Bucket::from_store(
-            Arc::new(store),
-            RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::default(),
-        );
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
         // The in-memory store timestamps objects with the system clock.
         let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
         Self { catalog: open(&bucket, &clock), bucket, faults, clock }
@@ -71,7 +67,7 @@ impl Installation {
     }
 
     async fn upload(&self, from: u64, to: u64, sources: &[Ulid]) -> Arc<BlockMeta> {
-        let ulid = self.catalog.next_block_id_after_replaced_blocks(&*self.state().await, sources);
+        let ulid = self.catalog.next_replacement_block_id(&*self.state().await, sources);
         let table = FileMeta {
             name: "samples.parquet".to_owned(),
             bytes: 1,
@@ -399,7 +395,7 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
 #[tokio::test]
 async fn empty_folders_are_no_blocks() {
     let folder = tempfile::tempdir().unwrap();
-    let bucket = Bucket::open_filesystem(folder.path(), "", BucketClockAndMetricsRegistry::default()).unwrap();
+    let bucket = Bucket::open_filesystem(folder.path(), "", BucketDependencies::default()).unwrap();
     let old = Installation::new();
     let old = Installation { catalog: open(&bucket, &old.clock), bucket, ..old };
     let live = old.flush().await.ulid;

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 /// Controls the disk failures that tests inject into a write-ahead log. Clones share the same state.
 #[derive(Clone, Debug, Default)]
-pub struct InjectedLogFileFaults {
+pub struct LogFileFaults {
     plan: Arc<Mutex<Plan>>,
 }
 
@@ -17,7 +17,7 @@ struct Plan {
     full: bool,
 }
 
-impl InjectedLogFileFaults {
+impl LogFileFaults {
     /// Makes the next `times` syncs fail.
     pub fn fail_next_file_syncs(&self, times: usize) {
         self.plan.lock().syncs = times;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_config::ByteSize;
-use flamelake_journal::file_log::InjectedLogFileFaults;
+use flamelake_journal::file_log::LogFileFaults;
 use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
@@ -16,14 +16,14 @@ use prometheus::Registry;
 
 const FILE_BYTES: u64 = 16 << 10;
 
-fn try_open(root: &Path, faults: &InjectedLogFileFaults) -> Result<Arc<dyn LogStore>, JournalError> {
+fn try_open(root: &Path, faults: &LogFileFaults) -> Result<Arc<dyn LogStore>, JournalError> {
     let metrics = JournalMetrics::register(&Registry::new());
     let store = FileLogStore::open_with_faults(root, FILE_BYTES, SystemClock::shared(), metrics, faults.clone())?;
     Ok(Arc::new(store))
 }
 
 /// Opens the store like a restarted process. Retries, because tasks of the previous journal may still hold the lock.
-async fn open(root: &Path, faults: &InjectedLogFileFaults) -> Arc<dyn LogStore> {
+async fn open(root: &Path, faults: &LogFileFaults) -> Arc<dyn LogStore> {
     loop {
         match try_open(root, faults) {
             Ok(store) => return store,
@@ -36,28 +36,28 @@ async fn open(root: &Path, faults: &InjectedLogFileFaults) -> Arc<dyn LogStore> 
 #[tokio::test]
 async fn passes_the_suite() {
     let dir = tempfile::tempdir().unwrap();
-    let faults = InjectedLogFileFaults::default();
+    let faults = LogFileFaults::default();
     suite::run_conformance_suite(|| open(dir.path(), &faults)).await;
 }
 
 #[tokio::test]
 async fn a_second_process_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let _held = try_open(dir.path(), &InjectedLogFileFaults::default()).unwrap();
-    let error = try_open(dir.path(), &InjectedLogFileFaults::default()).unwrap_err();
+    let _held = try_open(dir.path(), &LogFileFaults::default()).unwrap();
+    let error = try_open(dir.path(), &LogFileFaults::default()).unwrap_err();
     assert!(error.to_string().contains("in use by another process"), "{error}");
 }
 
 /// Writes `count` pushes, simulates a crash, and returns the log's files.
 async fn crashed_log(root: &Path, count: usize) -> Vec<PathBuf> {
-    let store = open(root, &InjectedLogFileFaults::default()).await;
+    let store = open(root, &LogFileFaults::default()).await;
     let (journal, _) = start_test_journal(&store).await;
     for number in 0..count {
         journal.append(log_entry_from_text("a", &format!("push number {number}"))).await.unwrap();
     }
     let folder = root.join(journal.log_name());
     drop((journal, store));
-    drop(open(root, &InjectedLogFileFaults::default()).await);
+    drop(open(root, &LogFileFaults::default()).await);
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     files
@@ -87,7 +87,7 @@ async fn a_torn_tail_is_cut_at_every_byte() {
                 torn.resize(whole.len(), 0);
             }
             std::fs::write(&file, torn).unwrap();
-            let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+            let store = open(dir.path(), &LogFileFaults::default()).await;
             let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
             let texts: Vec<_> =
                 seal_log_and_read_entries(&epochs[0], 0).await.into_iter().map(|(_, entry)| entry).collect();
@@ -113,7 +113,7 @@ async fn a_flipped_bit_in_the_middle_is_named_and_the_rest_read() {
         let mut broken = whole.clone();
         broken[at] ^= 0x10;
         std::fs::write(&file, broken).unwrap();
-        let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+        let store = open(dir.path(), &LogFileFaults::default()).await;
         let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
         let found = seal_log_and_read_segments(&epochs[0], 0).await;
         let seqs: Vec<Option<u64>> = found.iter().map(|found| found.as_ref().ok().map(|segment| segment.seq)).collect();
@@ -132,7 +132,7 @@ async fn a_flipped_bit_in_the_middle_is_named_and_the_rest_read() {
 #[tokio::test]
 async fn a_lost_file_in_the_middle_is_named() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let (journal, _) = start_test_journal(&store).await;
     for number in 0..40u64 {
         let text = suite::incompressible_text(number, 3000);
@@ -144,7 +144,7 @@ async fn a_lost_file_in_the_middle_is_named() {
     files.sort();
     assert!(files.len() >= 3, "it rotated: {files:?}");
     std::fs::remove_file(&files[1]).unwrap();
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     let found = seal_log_and_read_segments(&epochs[0], 0).await;
     assert_eq!(found.iter().filter(|found| found.is_err()).count(), 1);
@@ -154,7 +154,7 @@ async fn a_lost_file_in_the_middle_is_named() {
 #[tokio::test]
 async fn a_failed_sync_ends_the_epoch_and_the_next_push_begins_another() {
     let dir = tempfile::tempdir().unwrap();
-    let faults = InjectedLogFileFaults::default();
+    let faults = LogFileFaults::default();
     let store = open(dir.path(), &faults).await;
     let (journal, head) = start_test_journal(&store).await;
     journal.append(log_entry_from_text("a", "before")).await.unwrap();
@@ -173,7 +173,7 @@ async fn a_failed_sync_ends_the_epoch_and_the_next_push_begins_another() {
     assert!(!dir.path().join(&first).exists());
     journal.close().await;
     drop((journal, store));
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(epochs.len(), 1);
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, [(2, log_entry_from_text("a", "again"))]);
@@ -182,7 +182,7 @@ async fn a_failed_sync_ends_the_epoch_and_the_next_push_begins_another() {
 #[tokio::test]
 async fn a_full_disk_is_said_so_and_writing_goes_on_by_itself() {
     let dir = tempfile::tempdir().unwrap();
-    let faults = InjectedLogFileFaults::default();
+    let faults = LogFileFaults::default();
     let store = open(dir.path(), &faults).await;
     let (journal, head) = start_test_journal(&store).await;
     journal.append(log_entry_from_text("a", "1")).await.unwrap();
@@ -195,7 +195,7 @@ async fn a_full_disk_is_said_so_and_writing_goes_on_by_itself() {
     assert_eq!(journal.append(log_entry_from_text("a", "2")).await.unwrap(), 3, "the number was used again");
     assert_eq!(head.started_log_names().len(), 1, "in the same epoch");
     drop((journal, store));
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(
         seal_log_and_read_entries(&epochs[0], 0).await,
@@ -206,7 +206,7 @@ async fn a_full_disk_is_said_so_and_writing_goes_on_by_itself() {
 #[tokio::test]
 async fn an_entry_is_written_even_if_its_caller_goes_away() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let (journal, head) = start_test_journal(&store).await;
     {
         let push = journal.append(log_entry_from_text("a", "left alone"));
@@ -220,7 +220,7 @@ async fn an_entry_is_written_even_if_its_caller_goes_away() {
 #[tokio::test]
 async fn limits_have_answers() {
     let dir = tempfile::tempdir().unwrap();
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let head: Arc<dyn flamelake_journal::DurableEntrySink> = Arc::new(suite::RecordingEntrySink::default());
     let config = flamelake_journal::JournalConfig {
         queue_bytes: ByteSize(4 << 10),
@@ -263,7 +263,7 @@ async fn a_covered_log_leaves_nothing() {
     assert_eq!(bytes(), 0);
     journal.append(log_entry_from_text("a", "after")).await.unwrap();
     drop((journal, store));
-    let store = open(dir.path(), &InjectedLogFileFaults::default()).await;
+    let store = open(dir.path(), &LogFileFaults::default()).await;
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, [(10, log_entry_from_text("a", "after"))]);
 }

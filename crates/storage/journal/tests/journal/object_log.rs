@@ -11,7 +11,7 @@ use flamelake_journal::{
     open_replayable_logs, suite,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::{FakeClock, TokioClock};
 use object_store::memory::InMemory;
@@ -26,10 +26,7 @@ fn store_on(bucket: &Bucket, clock: SharedClock) -> Arc<dyn LogStore> {
 fn faulty_bucket() -> (Bucket, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (
-        Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default()),
-        faults,
-    )
+    (Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default()), faults)
 }
 
 #[tokio::test]
@@ -41,7 +38,7 @@ async fn passes_the_suite_in_memory() {
 #[tokio::test]
 async fn passes_the_suite_on_a_folder() {
     let dir = tempfile::tempdir().unwrap();
-    let bucket = Bucket::open_filesystem(dir.path(), "", BucketClockAndMetricsRegistry::default()).unwrap();
+    let bucket = Bucket::open_filesystem(dir.path(), "", BucketDependencies::default()).unwrap();
     suite::run_conformance_suite(|| async { store_on(&bucket, SystemClock::shared()) }).await;
 }
 
@@ -71,16 +68,12 @@ async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     journal.append(log_entry_from_text("a", "mine")).await.unwrap();
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
     faults.inject_into_next_requests(StorageOperation::Create, usize::MAX, StorageFault::Conflict);
-    let error = epochs[0].seal_and_return_last_segment_number().await.unwrap_err();
+    let error = epochs[0].seal().await.unwrap_err();
     let expected = format!("log/{}/{:020}", epochs[0].log_name(), 3);
     let error = flamelake_runtime::format_error_chain(&error);
     assert!(error.contains(&expected) && error.contains("although the object does not exist"), "{error}");
     faults.clear();
-    assert_eq!(
-        epochs[0].seal_and_return_last_segment_number().await.unwrap(),
-        2,
-        "and goes on once the store agrees with itself"
-    );
+    assert_eq!(epochs[0].seal().await.unwrap(), 2, "and goes on once the store agrees with itself");
 }
 
 #[tokio::test]
@@ -90,7 +83,7 @@ async fn an_owner_that_is_sealed_fails_what_waits_and_says_so() {
     let (journal, head) = start_test_journal(&store).await;
     journal.append(log_entry_from_text("a", "mine")).await.unwrap();
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
-    assert_eq!(epochs[0].seal_and_return_last_segment_number().await.unwrap(), 2);
+    assert_eq!(epochs[0].seal().await.unwrap(), 2);
     let error = journal.append(log_entry_from_text("a", "too late")).await.unwrap_err();
     assert!(matches!(error, JournalError::Sealed { .. }), "{error}");
     assert!(matches!(journal.wait_until_unwritable().await, JournalError::Sealed { .. }));
@@ -152,7 +145,7 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     journal.delete_flushed_segments(4).await.unwrap();
     bucket.put(&key(3), WriteAheadLogSegment::encode_end_of_log_marker("one", id.epoch, 3)).await.unwrap();
     let epoch = StoredLogReader::open(&store, id.clone()).await.unwrap();
-    assert_eq!(epoch.seal_and_return_last_segment_number().await.unwrap(), 7, "the void one does not count");
+    assert_eq!(epoch.seal().await.unwrap(), 7, "the void one does not count");
     let seqs: Vec<u64> = seal_log_and_read_entries(&epoch, 0).await.into_iter().map(|(seq, _)| seq).collect();
     assert_eq!(seqs, [5, 6, 7]);
     bucket.delete(&key(6)).await.unwrap();

@@ -65,14 +65,13 @@ mod tests {
 
     use super::*;
     use crate::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-    use crate::{BucketClockAndMetricsRegistry, RetryPolicy};
+    use crate::{BucketDependencies, RetryPolicy};
 
     #[tokio::test(start_paused = true)]
     async fn a_conflict_counts_only_if_the_object_exists() {
         let faults = StorageFaults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-        let bucket =
-            Bucket::from_store(Arc::new(store), RetryPolicy::default(), BucketClockAndMetricsRegistry::default());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::default(), BucketDependencies::default());
         faults.inject_into_next_requests(StorageOperation::Create, 7, StorageFault::Conflict);
         assert_eq!(bucket.put_if_absent("a", "first".into()).await.unwrap(), PutOutcome::Created);
         faults.inject_into_next_requests(StorageOperation::Create, usize::MAX, StorageFault::Conflict);

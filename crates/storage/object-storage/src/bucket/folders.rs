@@ -62,7 +62,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::{BucketClockAndMetricsRegistry, RetryPolicy};
+    use crate::{BucketDependencies, RetryPolicy};
 
     /// A store whose folders stay until they are deleted, which succeeds only if they are empty.
     #[derive(Debug)]
@@ -110,11 +110,7 @@ mod tests {
     async fn a_folder_goes_with_its_last_object() {
         let folder = tempfile::tempdir().unwrap();
         let store = Hierarchical(Arc::new(LocalFileSystem::new_with_prefix(folder.path()).unwrap()));
-        let bucket = Bucket::from_store(
-            Arc::new(store),
-            RetryPolicy::single_attempt(),
-            BucketClockAndMetricsRegistry::default(),
-        );
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
         let bucket = bucket.with_possible_folders();
         bucket.probe_put_if_absent().await.unwrap();
         let keys = ["tenants/a/blocks/1/x", "tenants/a/catalog/1", "tenants/b/blocks/1/x"].map(str::to_owned);

@@ -12,8 +12,8 @@ use flamelake_config::Secret;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::suite::{self, StoreWithoutConditionalCreate};
 use flamelake_object_storage::{
-    Bucket, BucketClockAndMetricsRegistry, PutIfAbsentArbiter, PutIfAbsentArbiterError, PutOutcome, RetryPolicy,
-    S3Config, StorageConfig,
+    Bucket, BucketDependencies, PutIfAbsentArbiter, PutIfAbsentArbiterError, PutOutcome, RetryPolicy, S3Config,
+    StorageConfig,
 };
 use flamelake_ring::{EtcdConfig, EtcdNameClaimRegistry, RingConfig};
 use flamelake_runtime::clock::SystemClock;
@@ -119,8 +119,7 @@ impl World {
         };
         let policy = RetryPolicy { attempt_timeout: Duration::from_secs(1_000_000), ..RetryPolicy::single_attempt() };
         let names = StallingArbiter { names: Arc::clone(&self.names), stall, calls: AtomicUsize::new(0), pause };
-        Bucket::from_store(store, policy, BucketClockAndMetricsRegistry::default())
-            .with_put_if_absent_arbiter(Arc::new(names))
+        Bucket::from_store(store, policy, BucketDependencies::default()).with_put_if_absent_arbiter(Arc::new(names))
     }
 
     /// Returns the outcome of a put-if-absent, or `None` if the process crashed during it.
@@ -158,7 +157,7 @@ fn won(outcome: Option<PutOutcome>) -> bool {
 #[tokio::test(start_paused = true)]
 async fn memory_passes_the_suite_by_an_arbiter_and_is_refused_without() {
     let store = Arc::new(StoreWithoutConditionalCreate::default());
-    let bucket = Bucket::from_store(store, RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
+    let bucket = Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDependencies::default());
     assert!(bucket.probe_put_if_absent().await.unwrap_err().to_string().contains("set log.arbiter: etcd"));
     suite::run_conformance_suite(&bucket.with_put_if_absent_arbiter(Arc::new(MemoryArbiter::default()))).await;
 }
@@ -256,7 +255,7 @@ fn bucket(endpoint: &str, prefix: &str) -> Bucket {
         ..S3Config::default()
     };
     let config = StorageConfig { backend: "s3".into(), prefix: prefix.to_owned(), s3, ..StorageConfig::default() };
-    Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap()
+    Bucket::open(&config, BucketDependencies::default()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

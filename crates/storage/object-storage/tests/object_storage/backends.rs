@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{
-    Bucket, BucketClockAndMetricsRegistry, PutOutcome, RetryPolicy, StorageConfig, StorageError, suite,
+    Bucket, BucketDependencies, PutOutcome, RetryPolicy, StorageConfig, StorageError, suite,
 };
 use object_store::memory::InMemory;
 
@@ -19,10 +19,8 @@ async fn memory_passes_the_suite() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_passes_the_suite() {
     let dir = tempfile::tempdir().unwrap();
-    suite::run_conformance_suite(
-        &Bucket::open_filesystem(dir.path(), "", BucketClockAndMetricsRegistry::default()).unwrap(),
-    )
-    .await;
+    suite::run_conformance_suite(&Bucket::open_filesystem(dir.path(), "", BucketDependencies::default()).unwrap())
+        .await;
 }
 
 #[tokio::test]
@@ -30,7 +28,7 @@ async fn a_prefix_is_invisible() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = StorageConfig { prefix: "/deep/er/".to_owned(), ..StorageConfig::default() };
     config.filesystem.dir = dir.path().join("new").display().to_string();
-    let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap();
+    let bucket = Bucket::open(&config, BucketDependencies::default()).unwrap();
     suite::run_conformance_suite(&bucket).await;
     assert!(dir.path().join("new/deep/er/a/one").exists());
 }
@@ -38,7 +36,7 @@ async fn a_prefix_is_invisible() {
 fn faulty(policy: RetryPolicy) -> (Bucket, StorageFaults) {
     let faults = StorageFaults::default();
     let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
-    (Bucket::from_store(Arc::new(store), policy, BucketClockAndMetricsRegistry::default()), faults)
+    (Bucket::from_store(Arc::new(store), policy, BucketDependencies::default()), faults)
 }
 
 fn quick(attempts_max: u32) -> RetryPolicy {
@@ -92,7 +90,7 @@ async fn a_store_that_overwrites_is_refused_with_a_remedy() {
     let bucket = Bucket::from_store(
         Arc::new(suite::StoreWithoutConditionalCreate::default()),
         quick(1),
-        BucketClockAndMetricsRegistry::default(),
+        BucketDependencies::default(),
     );
     let error = bucket.probe_put_if_absent().await.unwrap_err();
     assert!(
@@ -130,7 +128,7 @@ fn small_gaps_count_as_transferred_except_on_a_disk() {
     let ranges = [0..10, 90..100, 9_000_000..9_000_005];
     assert_eq!(Bucket::in_memory().bytes_fetched_for_ranges(&ranges), 105);
     assert_eq!(
-        Bucket::open_filesystem(dir.path(), "", BucketClockAndMetricsRegistry::default())
+        Bucket::open_filesystem(dir.path(), "", BucketDependencies::default())
             .unwrap()
             .bytes_fetched_for_ranges(&ranges),
         25

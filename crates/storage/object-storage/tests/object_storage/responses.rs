@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_config::Secret;
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, S3Config, StorageConfig, StorageError};
+use flamelake_object_storage::{Bucket, BucketDependencies, S3Config, StorageConfig, StorageError};
 use flamelake_runtime::format_error_chain;
 use flamelake_testkit::FakeClock;
 use serde_json::{Value, json};
@@ -51,7 +51,7 @@ async fn responding(respond: impl Fn(&str) -> Response + Send + 'static) -> Buck
     let request_timeout = Duration::from_secs(5);
     let config =
         StorageConfig { backend: "s3".into(), attempts_max: 1, request_timeout, s3, ..StorageConfig::default() };
-    Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap()
+    Bucket::open(&config, BucketDependencies::default()).unwrap()
 }
 
 #[tokio::test]
@@ -116,10 +116,7 @@ fn federated(url: &str, credentials: &Value, clock: &FakeClock) -> Result<Bucket
     config.gcs.bucket_name = "b".to_owned();
     config.gcs.endpoint = url.to_owned();
     config.gcs.service_account = Secret::new(account.to_string());
-    Bucket::open(
-        &config,
-        BucketClockAndMetricsRegistry { clock: clock.to_shared_clock(), ..BucketClockAndMetricsRegistry::default() },
-    )
+    Bucket::open(&config, BucketDependencies { clock: clock.to_shared_clock(), ..BucketDependencies::default() })
 }
 
 /// The requests and responses follow <https://google.aip.dev/auth/4117>.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_config::Secret;
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, PutOutcome, S3Config, StorageConfig, suite};
+use flamelake_object_storage::{Bucket, BucketDependencies, PutOutcome, S3Config, StorageConfig, suite};
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
 use futures::future::join_all;
 
@@ -17,7 +17,7 @@ fn bucket(server: &S3Server, prefix: &str) -> Bucket {
         ..S3Config::default()
     };
     let config = StorageConfig { backend: "s3".into(), prefix: prefix.to_owned(), s3, ..StorageConfig::default() };
-    Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap()
+    Bucket::open(&config, BucketDependencies::default()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

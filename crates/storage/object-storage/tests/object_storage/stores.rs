@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use flamelake_config::{CommandLineFlags, ConfigSection as _, ConfiguredValues, Secret};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, S3Config, StorageConfig, StorageError, suite};
+use flamelake_object_storage::{Bucket, BucketDependencies, S3Config, StorageConfig, StorageError, suite};
 use flamelake_runtime::format_error_chain;
 use flamelake_testkit::certificates::TestCertificateAuthority;
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
@@ -15,7 +15,7 @@ fn open(store: &TestObjectStore, more: &[&str]) -> Bucket {
     let flags: Vec<String> = store.server_flags().chain(more.iter().copied()).map(|flag| format!("--{flag}")).collect();
     let mut values = ConfiguredValues::new(StorageConfig::keys());
     values.add_flags(CommandLineFlags::parse(&flags, &StorageConfig::keys()).unwrap()).unwrap();
-    Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketClockAndMetricsRegistry::default()).unwrap()
+    Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketDependencies::default()).unwrap()
 }
 
 /// Checks that the startup probe fails with one short line that contains `advice`, and contains `cause` exactly once.
@@ -130,7 +130,7 @@ async fn an_unknown_ca_and_a_store_that_is_down_are_named() {
         ..S3Config::default()
     };
     let config = StorageConfig { backend: "s3".into(), attempts_max: 1, s3, ..StorageConfig::default() };
-    let bucket = Bucket::open(&config, BucketClockAndMetricsRegistry::default()).unwrap();
+    let bucket = Bucket::open(&config, BucketDependencies::default()).unwrap();
     check_refused(bucket.clone(), "storage.s3.tls-ca-path", "UnknownIssuer").await;
     server.kill();
     check_refused(bucket, "that the service is running", "Connection refused").await;

@@ -3,7 +3,7 @@
 
 use flamelake_model::function_series::{
     AllFunctionsTotalPoint, AllFunctionsTotalSeries, FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector,
-    FunctionSeriesResult, TimeSeriesOfFunction,
+    FunctionSeriesResult, FunctionTimeSeries,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::top_k::FunctionSumCalculator;
@@ -168,7 +168,7 @@ impl FunctionSeriesBuilder {
         let Self { grid, groups, functions, points, totals, .. } = self;
         let groups = by_number(groups);
         let names = by_number(functions);
-        let of_function = |((group, function), points): ((u32, u32), Points<(i64, i64)>)| TimeSeriesOfFunction {
+        let of_function = |((group, function), points): ((u32, u32), Points<(i64, i64)>)| FunctionTimeSeries {
             group: groups[group as usize].clone(),
             function: names[function as usize].clone(),
             points: points

@@ -39,7 +39,7 @@ impl FilteredExport<'_> {
         let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
         let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
         let tree = FilteredSymbols::new(&matcher);
-        let kept_locations = matcher.make_lister_of_locations_kept_by_filter();
+        let kept_locations = matcher.kept_locations_lister();
         let site = CallSite::resolve(&tree, &filter.call_site);
         let mut translator = SymbolTranslator::new(&*symbols, false);
         let mut of_names = Vec::new();

@@ -19,7 +19,7 @@ impl CacheableQueryResult for Value {
     }
 }
 
-fn begin(cache: &SharedQueryResultCache, tenant: &str) -> ResultCacheHandleForQuery {
+fn begin(cache: &SharedQueryResultCache, tenant: &str) -> QueryCacheHandle {
     cache.begin_query(&TenantId::parse(tenant).unwrap(), Duration::ZERO)
 }
 

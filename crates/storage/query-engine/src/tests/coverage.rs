@@ -15,7 +15,7 @@ fn pushes() -> Vec<TestProfile> {
         profile(1, 10, series("a", "cart"), &[("main;cart", 1)]),
         profile(1, 10, series("a", "export"), &[("main;export", 2)]),
         profile(2, 20, series("a", "cart"), &[("main;cart", 4)]),
-        profile(3, 30, empty_profile::labels_for_series_of_empty_profiles(&series("a", "")), &[]),
+        profile(3, 30, empty_profile::labels_for_empty_profiles(&series("a", "")), &[]),
         profile(4, 10, series("b", "cart"), &[("main;cart", 8)]),
         profile(5, 10, labels("shop", HEAP, &[("pod", "c")]), &[("main", 16)]),
     ]

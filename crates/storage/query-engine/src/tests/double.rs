@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::rows::{
-    OptionalSampleColumnsToRead, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange, SeriesRows,
-};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange, SeriesRows};
 use flamelake_model::{Labels, ProfileId, TimestampNs, label_name};
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource};
@@ -276,7 +274,7 @@ impl ProfileSource for MemorySource {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        columns: OptionalSampleColumnsToRead,
+        columns: OptionalSampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
         for &at in series {

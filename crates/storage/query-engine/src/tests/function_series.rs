@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
+    FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
 };
 
 use super::*;
@@ -31,7 +31,7 @@ fn group_text(group: &[Option<String>]) -> String {
 
 /// Renders one line per function as `group/function time=self/total`, followed by the totals.
 fn lines(series: &FunctionSeriesResult) -> Vec<String> {
-    let function = |series: &TimeSeriesOfFunction| {
+    let function = |series: &FunctionTimeSeries| {
         let points = series.points.iter().map(|at| format!(" {}={}/{}", at.timestamp, at.self_value, at.total));
         format!("{}/{}{}", group_text(&series.group), series.function, points.collect::<String>())
     };

@@ -1,6 +1,6 @@
 //! Runs a t-test for each function of a comparison: does its cost for the same work differ by more than its noise?
 
-use super::observations::{BaselineOrCandidateCosts, ProcessCost};
+use super::observations::{ProcessCost, ProfileSetCosts};
 use super::outcome::count_profiles_factor;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN};
 use super::work::{Estimate, Work, WorkSource};
@@ -70,12 +70,12 @@ impl FunctionTests {
 /// Estimates of the random variation between the two sides of a comparison. All variances are relative to the square of
 /// a function's cost.
 pub(super) struct Noise<'a> {
-    sides: [&'a BaselineOrCandidateCosts; 2],
+    sides: [&'a ProfileSetCosts; 2],
     work: &'a Work<'a>,
     /// Whether the values are snapshots, such as memory in use. A steady rise on both sides is then a real change, not
     /// slow noise.
     is_state: bool,
-    /// The sum of [`BaselineOrCandidateCosts::process_weight`] over both sides.
+    /// The sum of [`ProfileSetCosts::process_weight`] over both sides.
     pub(super) process_weight: f64,
     scatter: Variance,
     /// The relative variance that sampling causes, multiplied by the cost of the function. The variation between time
@@ -89,7 +89,7 @@ pub(super) struct Noise<'a> {
 
 impl<'a> Noise<'a> {
     pub(super) fn measure(
-        sides: [&'a BaselineOrCandidateCosts; 2],
+        sides: [&'a ProfileSetCosts; 2],
         work: &'a Work<'a>,
         of_total: Option<Variance>,
         is_state: bool,
@@ -215,7 +215,7 @@ impl<'a> Noise<'a> {
 
 /// Estimates the variance of the totals under the same load, from the jitter of each process and the spread between
 /// processes.
-pub(super) fn measure_total(sides: [&BaselineOrCandidateCosts; 2], table: &ComparisonTable) -> Variance {
+pub(super) fn measure_total(sides: [&ProfileSetCosts; 2], table: &ComparisonTable) -> Variance {
     let mut total = Variance::default();
     let levels = |process: &ProcessCost| WeightedLevels::from_levels(process.levels.iter().copied());
     for side in sides {
@@ -242,13 +242,13 @@ pub(super) fn measure_total(sides: [&BaselineOrCandidateCosts; 2], table: &Compa
     Variance { value: total.value.max(of_rounding(0) + of_rounding(1)), ..total }
 }
 
-fn weigh_processes(sides: [&BaselineOrCandidateCosts; 2]) -> f64 {
+fn weigh_processes(sides: [&ProfileSetCosts; 2]) -> f64 {
     sides[0].process_weight(sides[1]) + sides[1].process_weight(sides[0])
 }
 
 /// The largest variance between processes that counts as noise under the same load.
-fn limit_spread(sides: [&BaselineOrCandidateCosts; 2]) -> f64 {
-    let shares_load = |side: &&BaselineOrCandidateCosts| {
+fn limit_spread(sides: [&ProfileSetCosts; 2]) -> f64 {
+    let shares_load = |side: &&ProfileSetCosts| {
         !side.has_runs() && side.reading.as_ref().is_some_and(|reading| reading.processes > 1.5)
     };
     if sides.iter().any(shares_load) { SHARED_SPREAD_MAX.powi(2) } else { f64::INFINITY }
@@ -256,7 +256,7 @@ fn limit_spread(sides: [&BaselineOrCandidateCosts; 2]) -> f64 {
 
 /// Returns the reason if a side has too few profiles for any function to be tested.
 pub(super) fn explain_too_few(
-    sides: [&BaselineOrCandidateCosts; 2],
+    sides: [&ProfileSetCosts; 2],
     table: &ComparisonTable,
     same_load: bool,
 ) -> Option<String> {

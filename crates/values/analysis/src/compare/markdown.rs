@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use super::result::{Comparison, CostChangeAtEqualWork, FunctionCostChange, UntestedFunction};
 use crate::amount::format_count_with_noun;
@@ -63,8 +63,8 @@ impl Comparison {
             return "No function could be judged".to_owned();
         }
         let cost = match self.by {
-            SelfOrTotalValue::Own => "own cost",
-            SelfOrTotalValue::Total => "cost with callees",
+            SelfOrTotal::Own => "own cost",
+            SelfOrTotal::Total => "cost with callees",
         };
         let changed = if self.changed_count == 0 { "None".to_owned() } else { self.changed_count.to_string() };
         let condition = match self.same_load {
@@ -109,7 +109,7 @@ fn format_number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::result::BaselineOrCandidateTotals;
+    use super::super::result::ProfileSetTotals;
     use super::*;
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
@@ -136,11 +136,8 @@ mod tests {
             same_work: same_work(0.0, 0.001),
             ..UntestedFunction::default()
         };
-        let side = |profiles, text: &str| BaselineOrCandidateTotals {
-            profiles,
-            text: text.to_owned(),
-            ..BaselineOrCandidateTotals::default()
-        };
+        let side =
+            |profiles, text: &str| ProfileSetTotals { profiles, text: text.to_owned(), ..ProfileSetTotals::default() };
         Comparison {
             confidence: 0.95,
             baseline: side(200, "1.00 cores"),

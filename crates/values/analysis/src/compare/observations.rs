@@ -37,7 +37,7 @@ impl ComparisonRequestProperties {
 
 /// The total cost of the baseline or of the candidate of a comparison, and the cost of each of its processes.
 #[derive(Clone, Debug, Default)]
-pub struct BaselineOrCandidateCosts {
+pub struct ProfileSetCosts {
     /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
     /// The cost of all profiles together, as a rate or an average. `None` if there are no profiles.
@@ -61,7 +61,7 @@ pub struct ProcessCost {
     pub levels: Vec<f64>,
 }
 
-impl BaselineOrCandidateCosts {
+impl ProfileSetCosts {
     /// Whether each process has one profile, as the runs of a benchmark have.
     pub(super) fn has_runs(&self) -> bool {
         self.reading.as_ref().is_some_and(|reading| reading.profiles == self.processes.len() as u64)
@@ -76,7 +76,7 @@ impl BaselineOrCandidateCosts {
 
     /// Chooses up to eight processes whose stacks are read individually, and returns their fingerprints. They are spread evenly from the
     /// cheapest to the costliest, and do not occur in `compared_with`. The limit keeps a comparison fast even for a large fleet.
-    pub fn choose_processes_to_read_individually(&self, compared_with: &Self) -> BTreeSet<u64> {
+    pub fn choose_representative_processes(&self, compared_with: &Self) -> BTreeSet<u64> {
         let mut own = self.own_processes(compared_with);
         if own.len() < 2 {
             return BTreeSet::new();

@@ -5,7 +5,7 @@ use super::result::{AmbiguousRequestCostGrowth, Comparison, CostGrowthUpperBound
 use crate::finding::ReleaseVerdict;
 use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
-use crate::percent::{format_change, format_percent};
+use crate::percent::{format_percent, format_percent_change};
 
 /// If a CI check cannot decide, its message suggests how many benchmark runs to record. Above this number, it suggests a higher threshold
 /// or a steadier machine instead.
@@ -174,7 +174,7 @@ impl Comparison {
                 format!("Cannot tell: {}", describe_doubt(&quote_function_name(&it.function), it.relative))
             }
             SlowdownCheckOutcome::UnknownWork(total) => {
-                format!("Cannot tell whether {} in total is more work or slower code.", format_change(total))
+                format!("Cannot tell whether {} in total is more work or slower code.", format_percent_change(total))
             }
         };
         match self.describe_filter() {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::result::{Comparison, FunctionCostChange};
-use crate::percent::format_change;
+use crate::percent::format_percent_change;
 
 /// Maximum number of bars.
 const BARS_MAX: usize = 40;
@@ -31,8 +31,9 @@ impl Comparison {
              font-family=\"sans-serif\" font-size=\"13\">\n<rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n"
         );
         write_text(&mut out, [16.0, 26.0], "font-size=\"16\" font-weight=\"bold\"", &self.format_headline());
-        let part =
-            |name, change: Option<f64>| change.map(|it| format!("{name} {}. ", format_change(it))).unwrap_or_default();
+        let part = |name, change: Option<f64>| {
+            change.map(|it| format!("{name} {}. ", format_percent_change(it))).unwrap_or_default()
+        };
         let total = part("Total", self.total_change);
         let work = part("Work", self.work_change);
         let legend = format!("{total}{work}Bars show the change in percent of the baseline's total.");

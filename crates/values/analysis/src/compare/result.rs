@@ -1,6 +1,6 @@
 //! The response of `POST /api/v1/compare`.
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -13,7 +13,7 @@ use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Side")]
-pub struct BaselineOrCandidateTotals {
+pub struct ProfileSetTotals {
     /// Number of profiles.
     pub profiles: usize,
     /// The sum of all sample values. It wraps around on overflow.
@@ -33,7 +33,7 @@ pub struct BaselineOrCandidateTotals {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "ReleaseJudgement")]
-pub struct RegressionVerdictOnCandidate {
+pub struct RegressionVerdict {
     /// `pass` or `fail`.
     pub verdict: ReleaseVerdict,
     /// The function that best explains the regression. Empty if the verdict is `pass`.
@@ -227,7 +227,7 @@ pub struct Comparison {
     /// The result in a few sentences. It contains names from the profiles.
     pub summary: String,
     /// Which cost of each function was compared: its self cost (`self`), or its cost including callees (`total`).
-    pub by: SelfOrTotalValue,
+    pub by: SelfOrTotal,
     /// The confidence level. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.
     pub confidence: f64,
     /// Whether the baseline and the candidate are known to have had the same load, as in a benchmark.
@@ -239,9 +239,9 @@ pub struct Comparison {
     /// The unit of the costs in this result (the fields `value` and `amount`), such as `cores`.
     pub value_unit: String,
     /// The profiles before the change.
-    pub baseline: BaselineOrCandidateTotals,
+    pub baseline: ProfileSetTotals,
     /// The profiles after the change.
-    pub candidate: BaselineOrCandidateTotals,
+    pub candidate: ProfileSetTotals,
     /// The relative change of the total cost. `None` if the baseline or the candidate has no profiles, or if the baseline has no cost.
     /// `work_change` and `same_work_change` are then `None` too.
     pub total_change: Option<f64>,
@@ -292,7 +292,7 @@ pub struct Comparison {
     /// describes that regression completely. A passing verdict is set only if two versions of a service are compared, and there are enough
     /// earlier profiles.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub release: Option<RegressionVerdictOnCandidate>,
+    pub release: Option<RegressionVerdict>,
     /// Caveats that help to interpret the result.
     pub notes: Vec<QueryResultCaveat>,
 }

@@ -7,14 +7,14 @@
 
 use std::ops::Range;
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use super::function_tests::{FunctionTest, FunctionTests, PROFILES_MIN};
 use super::observations::ComparisonRequestProperties;
 use super::order;
 use super::result::{
-    Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, RegressedFunction,
-    RegressionVerdictOnCandidate, SuspectedRegression,
+    Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, RegressedFunction, RegressionVerdict,
+    SuspectedRegression,
 };
 use super::summary::WORK_NOTED;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL, position};
@@ -102,8 +102,7 @@ impl<'a> Review<'a, '_> {
         let mut regressions = self.list_regressions(regression.as_ref(), blamed);
         found.suspicion = self.find_suspicion(lead.as_ref(), found);
 
-        let pass =
-            RegressionVerdictOnCandidate { verdict: ReleaseVerdict::Pass, ..RegressionVerdictOnCandidate::default() };
+        let pass = RegressionVerdict { verdict: ReleaseVerdict::Pass, ..RegressionVerdict::default() };
         if let Some(stated_by_row) =
             regression.take_if(|regression| !self.is_release && is_first_row(regression, found))
         {
@@ -114,9 +113,8 @@ impl<'a> Review<'a, '_> {
         // If the change in traffic is unknown, a higher cost could mean either slower code or more requests. The release then gets no
         // verdict, not even a pass.
         let can_pass = self.is_release && self.work.source != WorkSource::Unknown;
-        found.release = regression
-            .or(can_pass.then_some(pass))
-            .map(|release| RegressionVerdictOnCandidate { explained, ..release });
+        found.release =
+            regression.or(can_pass.then_some(pass)).map(|release| RegressionVerdict { explained, ..release });
     }
 
     /// Returns the functions whose growth counts as a regression: one list for self costs, and one for costs including callees. The other
@@ -143,11 +141,7 @@ impl<'a> Review<'a, '_> {
         blamed
     }
 
-    fn list_regressions(
-        &self,
-        lead: Option<&RegressionVerdictOnCandidate>,
-        blamed: [Vec<Estimate>; 2],
-    ) -> Vec<RegressedFunction> {
+    fn list_regressions(&self, lead: Option<&RegressionVerdict>, blamed: [Vec<Estimate>; 2]) -> Vec<RegressedFunction> {
         let mut listed = Vec::from_iter(lead.map(|lead| RegressedFunction {
             function: lead.function.clone(),
             growth: lead.growth,
@@ -288,7 +282,7 @@ impl<'a> Review<'a, '_> {
         )
     }
 
-    fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdictOnCandidate> {
+    fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdict> {
         let (_, subject) = self.contrast?;
         let growth = self.to_estimate(lead.measured.function)?.change();
         let amount = self.format_amount(growth, found);
@@ -296,7 +290,7 @@ impl<'a> Review<'a, '_> {
             true => lead.measured.growth.describe(subject, &amount),
             false => describe_indirect_growth(&amount),
         };
-        Some(RegressionVerdictOnCandidate {
+        Some(RegressionVerdict {
             verdict: ReleaseVerdict::Fail,
             function: self.name_in_profiles(lead.function),
             detail,
@@ -402,9 +396,9 @@ impl<'a> Review<'a, '_> {
 
 /// Whether the comparison's table of changed functions (`found.changed`) already shows `regression`, so that the summary needs no extra
 /// sentence about it. The regressed function must be the first row that grew, and that row must show nearly all of its growth.
-fn is_first_row(regression: &RegressionVerdictOnCandidate, found: &Comparison) -> bool {
+fn is_first_row(regression: &RegressionVerdict, found: &Comparison) -> bool {
     let mut rows =
-        found.changed.iter().filter(|row| found.by == SelfOrTotalValue::Own || row.function == regression.function);
+        found.changed.iter().filter(|row| found.by == SelfOrTotal::Own || row.function == regression.function);
     let Some(first) = rows.find(|row| row.same_work.change > 0.0) else { return false };
     first.function == regression.function
         && first.same_work.change >= (1.0 - WORK_NOTED) * regression.growth

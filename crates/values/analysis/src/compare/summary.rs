@@ -3,19 +3,19 @@
 //! The summary states the change of the total cost, then the change in traffic, and then the cost corrected for traffic. Any growth that is
 //! not proven comes last.
 
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 
 use super::outcome::ExcessiveSlowdown;
 use super::result::{
-    BaselineOrCandidateTotals, Comparison, CostChangeAtEqualWork, EstimatedRequestCountChange, RegressedFunction,
-    RegressionVerdictOnCandidate, SuspectedRegression,
+    Comparison, CostChangeAtEqualWork, EstimatedRequestCountChange, ProfileSetTotals, RegressedFunction,
+    RegressionVerdict, SuspectedRegression,
 };
 use crate::finding::ReleaseVerdict;
 use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::describe_doubt;
 use crate::judge::objection::NonRegressionReason;
 use crate::judge::runtime_work::LanguageRuntimeActivity;
-use crate::percent::{NEGLIGIBLE_FRACTION, format_change, format_percent};
+use crate::percent::{NEGLIGIBLE_FRACTION, format_percent, format_percent_change};
 use crate::reading::QueryResultCaveat;
 
 /// The summary names at most this many functions.
@@ -38,7 +38,7 @@ impl CostChangeAtEqualWork {
         match self.relative {
             None => "new".to_owned(),
             Some(..=-1.0) => "gone".to_owned(),
-            Some(relative) => format_change(relative),
+            Some(relative) => format_percent_change(relative),
         }
     }
 }
@@ -55,14 +55,13 @@ impl Comparison {
                 _ => format!("Total {} before, {} after.", self.baseline.text, self.candidate.text),
             };
         };
-        let mut sentences = vec![format!("Total {}{}.", format_change(total), self.describe_denominator())];
+        let mut sentences = vec![format!("Total {}{}.", format_percent_change(total), self.describe_denominator())];
         sentences.extend(self.describe_filter().map(|filter| format!("The {filter}.")));
         let doubt = self.doubt.as_ref().map(|it| describe_doubt(&quote_name(&it.function), it.relative));
         let suspicion = self.suspicion.as_ref().map(|suspicion| self.state_suspicion(suspicion, &quote_name));
 
-        if let Some(RegressionVerdictOnCandidate {
-            verdict: ReleaseVerdict::Fail, function, detail, explanation, ..
-        }) = &self.release
+        if let Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, detail, explanation, .. }) =
+            &self.release
         {
             let explanation = explanation.describe(function, &quote_name);
             // Mention the suspected regression before the proven one. A comparison has both only if the suspected one is larger.
@@ -112,14 +111,15 @@ impl Comparison {
     }
 
     fn state_work(&self) -> Option<String> {
-        let interval =
-            |work: EstimatedRequestCountChange| format!("{} to {}", format_change(work.low), format_change(work.high));
+        let interval = |work: EstimatedRequestCountChange| {
+            format!("{} to {}", format_percent_change(work.low), format_percent_change(work.high))
+        };
         Some(match (self.work_change, self.work) {
             _ if self.same_load => return None,
             (Some(change), Some(work)) if work.high - work.low >= 2.0 * NEGLIGIBLE_FRACTION => {
-                format!("Work {} ({}).", format_change(change), interval(work))
+                format!("Work {} ({}).", format_percent_change(change), interval(work))
             }
-            (Some(change), _) => format!("Work {}.", format_change(change)),
+            (Some(change), _) => format!("Work {}.", format_percent_change(change)),
             (None, Some(work)) => format!("The change of work is too uncertain to allow for ({}).", interval(work)),
             (None, None) => "The change of work is unknown, because too few functions changed alike.".to_owned(),
         })
@@ -176,7 +176,7 @@ impl Comparison {
     pub fn find_blamed_function_mut(&mut self) -> Option<(&str, &mut CostGrowthExplanation)> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
-            (Some(RegressionVerdictOnCandidate { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
+            (Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
             | (_, Some(RegressedFunction { function, explanation: Some(explanation), .. }), _)
             | (.., Some(SuspectedRegression { function, explanation, .. })) => Some((function.as_str(), explanation)),
             _ => None,
@@ -237,7 +237,7 @@ impl Comparison {
         let sides = [&self.baseline, &self.candidate];
         let [before, after] = sides.map(|side| side.reading.processes.round().max(1.0));
         let counts = format!("{after} against {before}");
-        let per_process = |side: &BaselineOrCandidateTotals| side.reading.per_process;
+        let per_process = |side: &ProfileSetTotals| side.reading.per_process;
         match (self.per_profile, self.per_process, before == after) {
             (true, ..) if sides.iter().any(|side| side.profiles > 1) => " per profile".to_owned(),
             (true, ..) | (_, false, true) => String::new(),
@@ -245,7 +245,7 @@ impl Comparison {
             (_, true, false) => format!(" per pod ({counts})"),
             (_, false, false) => {
                 let change = per_process(&self.candidate) / per_process(&self.baseline).max(f64::MIN_POSITIVE) - 1.0;
-                format!(" ({} per pod, {counts})", format_change(change))
+                format!(" ({} per pod, {counts})", format_percent_change(change))
             }
         }
     }
@@ -314,7 +314,7 @@ impl Comparison {
         if let Some(leader) = all.iter().position(|(_, one)| one.change * change > 0.0) {
             all[..=leader].rotate_right(1);
         }
-        if let (SelfOrTotalValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
+        if let (SelfOrTotal::Total, Some(&(_, largest))) = (self.by, all.first()) {
             // A slower function and all its callers gain the same absolute cost. To single out the slower function, choose the one whose
             // growth is largest relative to its previous cost.
             let proportion = |one: &CostChangeAtEqualWork| one.relative.map_or(f64::INFINITY, f64::abs);

@@ -6,7 +6,7 @@ mod function_trie;
 use std::borrow::Cow;
 
 use flamelake_model::frame_name::FrameName;
-use flamelake_model::function_series::SelfOrTotalValue;
+use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::top_k::{CallPathUnion, CallTreeSet};
 use flamelake_model::tree::{ROOT_NODE, Tree};
 
@@ -84,8 +84,8 @@ pub struct ComparisonTable {
     pub(super) own_code: ApplicationFunctions,
 }
 
-pub(super) fn position(by: SelfOrTotalValue) -> usize {
-    if by == SelfOrTotalValue::Own { OWN } else { TOTAL }
+pub(super) fn position(by: SelfOrTotal) -> usize {
+    if by == SelfOrTotal::Own { OWN } else { TOTAL }
 }
 
 impl ComparisonTable {
@@ -120,7 +120,8 @@ impl ComparisonTable {
         let (names, numbers) = number_functions(list_names(paths.paths(), &stable_names, &sums));
         let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
-        let call_paths = CallPaths::from_values(usual_value_per_sample, paths.paths(), &stable_names, [&sums[0], &sums[1]]);
+        let call_paths =
+            CallPaths::from_values(usual_value_per_sample, paths.paths(), &stable_names, [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
@@ -308,7 +309,9 @@ fn number_functions(mut all: Vec<StoredName<'_>>) -> (Vec<String>, FunctionNumbe
             same.iter().map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default()),
         );
         if !files.contains(&"") {
-            same.iter_mut().zip(files).for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
+            same.iter_mut()
+                .zip(files)
+                .for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
             same.sort_unstable();
         }
     }

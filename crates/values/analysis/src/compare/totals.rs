@@ -1,7 +1,7 @@
 //! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
-use super::observations::{BaselineOrCandidateCosts, ComparisonRequestProperties};
-use super::result::{BaselineOrCandidateTotals, Comparison};
+use super::observations::{ComparisonRequestProperties, ProfileSetCosts};
+use super::result::{Comparison, ProfileSetTotals};
 use crate::amount::format_rate_or_amount_with_unit;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
@@ -14,7 +14,7 @@ const LENGTH_TOLERANCE: f64 = 0.1;
 /// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
 /// functions yet.
 pub(super) fn compare_totals(
-    sides: [&BaselineOrCandidateCosts; 2],
+    sides: [&ProfileSetCosts; 2],
     setup: &ComparisonRequestProperties,
     same_load: bool,
 ) -> Comparison {
@@ -49,7 +49,7 @@ pub(super) fn compare_totals(
         let profiles = reading.profiles as usize;
         let total = reading.sum;
         let name = sides[side].name.clone();
-        BaselineOrCandidateTotals {
+        ProfileSetTotals {
             profiles,
             total,
             name,

@@ -50,12 +50,12 @@ impl FunctionCostTable {
         let row = |((file, line), of): ((&str, i64), LineCosts<'_>)| LineRow {
             place: SourceFileLine { file: file.to_owned(), line },
             start_line: of.start_line,
-            own: of.costs.own.to_amount_with_share(total_cost),
-            total: of.costs.total.to_amount_with_share(total_cost),
+            own: of.costs.own.with_share_of(total_cost),
+            total: of.costs.total.with_share_of(total_cost),
             inlined: of
                 .inlined
                 .into_iter()
-                .map(|(name, cost)| (name.to_owned(), cost.to_amount_with_share(total_cost)))
+                .map(|(name, cost)| (name.to_owned(), cost.with_share_of(total_cost)))
                 .collect(),
         };
         let own = self.positions().filter(|(at, _)| at.function == function && at.start_line > 0);

@@ -6,7 +6,7 @@ use super::{BenchmarkCheckReport, BenchmarkReport};
 use crate::amount::format_count_with_noun;
 use crate::compare::SlowdownCheckOutcome;
 use crate::markup::{format_code, format_text};
-use crate::percent::{format_change, format_percent};
+use crate::percent::{format_percent, format_percent_change};
 
 /// A comment on a pull request has a limited length. `ROWS_MAX` limits its rows of benchmarks, and `NAMES_MAX` the
 /// names in each list.
@@ -106,7 +106,7 @@ impl BenchmarkCheckReport {
                 format_code(&benchmark.name),
                 format_text(&comparison.baseline.text),
                 format_text(&comparison.candidate.text),
-                format_change(comparison.total_change.unwrap_or_default()),
+                format_percent_change(comparison.total_change.unwrap_or_default()),
                 benchmark.describe_outcome(self.bound),
                 function,
             ];
@@ -124,7 +124,9 @@ impl BenchmarkReport {
     /// includes the largest growth that is still possible.
     pub fn describe_outcome(&self, allowed_growth_fraction: f64) -> String {
         match self.comparison.check_cost_growth_limit(allowed_growth_fraction) {
-            SlowdownCheckOutcome::TooNoisy { high, .. } => format!("cannot tell, up to {}", format_change(high)),
+            SlowdownCheckOutcome::TooNoisy { high, .. } => {
+                format!("cannot tell, up to {}", format_percent_change(high))
+            }
             outcome => outcome.name().to_owned(),
         }
     }

@@ -22,7 +22,7 @@ use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use super::subject::MeasuredResource;
 use crate::amount::format_count_with_noun;
-use crate::percent::format_change;
+use crate::percent::format_percent_change;
 
 /// The minimum data for a verdict. The baseline and the candidate each need `SAMPLES_MIN` samples. The earlier profiles need
 /// `DEGREES_OF_FREEDOM_MIN` time slices, where the first slice of each version of the service is not counted.
@@ -326,7 +326,7 @@ impl<'a> Contrast<'a> {
         let estimated = match before > 0.0 {
             true => format!(
                 " The functions beside it changed by {}, which explains {}.",
-                format_change(expected / before - 1.0),
+                format_percent_change(expected / before - 1.0),
                 format(expected)
             ),
             false => String::new(),

@@ -127,11 +127,7 @@ fn one_of_two_equal_measurements_is_preferred() {
         (CPU, SAMPLES, [false, false]),
         (CPU, CPU, [false, false]),
     ] {
-        assert_eq!(
-            [is_preferred_over_duplicate_type(one, other), is_preferred_over_duplicate_type(other, one)],
-            expected,
-            "{one} {other}"
-        );
+        assert_eq!([is_preferred_duplicate(one, other), is_preferred_duplicate(other, one)], expected, "{one} {other}");
     }
     assert!(
         is_related_measurement(CPU, SAMPLES)

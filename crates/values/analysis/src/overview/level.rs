@@ -44,7 +44,7 @@ pub struct UsualTimeSeriesLevel {
 
 /// Returns the smallest change of a value that is worth reporting to an on-call engineer. `unit` is the value's unit, such as `cores` or
 /// `bytes/s`.
-pub fn min_reportable_change_in_unit(unit: &str) -> f64 {
+pub fn min_reportable_change(unit: &str) -> f64 {
     match unit {
         "cores" => 0.01,
         "seconds/s" => 0.1,
@@ -71,7 +71,7 @@ impl UsualTimeSeriesLevel {
     /// Lists the periods in which a series differs from this usual level, the largest difference first. Each of `points` is the start of a
     /// time step and the value in that step.
     pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<DeviationFromUsualLevel> {
-        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change_in_unit(unit));
+        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change(unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
         let mut found = Vec::new();
         for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
@@ -96,11 +96,11 @@ impl UsualTimeSeriesLevel {
 
 /// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. If so, returns
 /// the medians of the first and the last quarter.
-pub fn first_and_last_level_if_growing_steadily(values: &[f64], unit: &str) -> Option<[f64; 2]> {
+pub fn detect_steady_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
     let growth = quarters[3] - quarters[0];
-    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_change_in_unit(unit));
+    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_change(unit));
     let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
     (is_large && is_steady).then_some([quarters[0], quarters[3]])
 }
@@ -128,9 +128,8 @@ mod tests {
 
     #[test]
     fn only_a_steady_rise_is_growth() {
-        let of = |value: fn(f64) -> f64| {
-            first_and_last_level_if_growing_steadily(&Vec::from_iter((0..40).map(f64::from).map(value)), "count")
-        };
+        let of =
+            |value: fn(f64) -> f64| detect_steady_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
         assert_eq!(of(|at| 20.0 + at), Some([25.0, 55.0]));
         assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
         assert_eq!(of(|at| 1000.0 + at), None);

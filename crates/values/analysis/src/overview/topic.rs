@@ -25,7 +25,7 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
 
 /// A stack filter that keeps only the service's own code (not libraries), and only in stacks that serve a request. It recognises such
 /// stacks by the dispatch functions of common HTTP and gRPC servers.
-pub const OWN_CODE_IN_REQUESTS_STACK_FILTER: &str =
+pub const REQUEST_HANDLER_STACK_FILTER: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
 
 /// The category of a kind of measurement. An overview lists the topics in this order.

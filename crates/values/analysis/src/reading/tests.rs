@@ -48,7 +48,7 @@ fn read(
 ) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = PushTimesAndSums::new(steps.summary_interval_ms());
+    let mut coverage = PushTimesAndSums::new(steps.push_summary_interval_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
@@ -61,13 +61,10 @@ fn read(
                 summary.timed_pushes = 0;
                 summary.duration_ns = 0;
             }
-            let groups = vec![SampleSumsForGroupByValues {
-                group: group_by.iter().map(label).collect(),
-                sums: vec![(0, *value)],
-            }];
+            let groups = vec![GroupSampleSums { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
             let processes =
                 vec![ProcessPushTimesAndSums { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage.merge(PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.summary_interval_ms()) });
+            coverage.merge(PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.push_summary_interval_ms()) });
         }
     }
     let mut sample_labels = SampleLabelNames::default();

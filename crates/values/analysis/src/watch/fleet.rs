@@ -210,8 +210,7 @@ impl ServiceProcesses {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
         let names = Vec::from_iter(
-            LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT)
-                .filter(|name| differing.contains(name)),
+            LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE).filter(|name| differing.contains(name)),
         );
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
@@ -320,7 +319,7 @@ impl ServiceProcesses {
             differing.contains(name)
                 && self.processes.iter().map(key).collect::<BTreeSet<_>>().len() == self.processes.len()
         };
-        match LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_IDENTIFY_PROCESS).find(is_enough) {
+        match LabelMeaning::list_label_names(&LabelMeaning::PROCESS_IDENTITY).find(is_enough) {
             Some(name) => vec![name.to_owned()],
             None => differing.into_iter().filter(|name| *name != self.version_label).map(str::to_owned).collect(),
         }
@@ -343,7 +342,7 @@ impl ServiceProcesses {
 /// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
 /// deployed, and is empty without such labels.
 pub fn environment_name_from_labels(labels: &Labels) -> String {
-    LabelMeaning::list_label_names(&LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT)
+    LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE)
         .filter_map(|name| labels.get(name))
         .collect::<Vec<_>>()
         .join("/")

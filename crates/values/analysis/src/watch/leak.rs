@@ -101,7 +101,7 @@ pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
 
 /// A confirmed leak.
 #[derive(Clone, Debug)]
-pub struct MemoryOrGoroutineLeak {
+pub struct ResourceLeak {
     /// How many bytes or goroutines one process gains per hour.
     pub per_hour: f64,
     /// The estimated bytes or goroutines that all leaking processes together gain between two restarts.
@@ -122,7 +122,7 @@ pub struct MemoryOrGoroutineLeak {
     pub restarts: Vec<ProcessRestart>,
 }
 
-impl MemoryOrGoroutineLeak {
+impl ResourceLeak {
     /// Describes the leak as a phrase that follows the service's name, such as "keeps 12MiB more each hour in cache.add".
     pub fn describe(&self, resource: MeasuredResource, function: &str) -> String {
         let amount = match resource {
@@ -147,7 +147,7 @@ impl MemoryOrGoroutineLeak {
 #[derive(Clone, Debug)]
 pub enum LeakVerdict {
     /// The function leaks.
-    Leaks(Box<MemoryOrGoroutineLeak>),
+    Leaks(Box<ResourceLeak>),
     /// The function does not qualify as a leak, but it has not stopped growing either.
     Unclear,
     /// The function's memory or goroutines have not grown recently in the newest processes.
@@ -258,7 +258,7 @@ impl LeakCheckPlan {
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
     /// `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
-    pub fn choose_possibly_leaking_functions(&self, sites_at_start_middle_end: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
+    pub fn choose_leak_suspects(&self, sites_at_start_middle_end: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in sites_at_start_middle_end {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
@@ -344,7 +344,7 @@ impl LeakCheckPlan {
         let is_older =
             |uptime: &Uptime| uptime.span.from_ms + HOUR_MS < first.span.from_ms && version(uptime) != version(first);
         let part = leaking as f64 / peers().count().max(1) as f64;
-        LeakVerdict::Leaks(Box::new(MemoryOrGoroutineLeak {
+        LeakVerdict::Leaks(Box::new(ResourceLeak {
             per_hour: sum(Uptime::rise) / rising_ms * HOUR_MS as f64,
             held: sum(Uptime::rise) / rising.len() as f64 * self.usage.processes * part,
             processes: [leaking, peers().count()],

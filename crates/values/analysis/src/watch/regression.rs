@@ -106,11 +106,7 @@ impl Regression {
 
     /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
     /// Both costs are in the profile type's unit per second.
-    pub fn compute_growth_and_description(
-        &self,
-        resource: MeasuredResource,
-        service_cost_per_second: f64,
-    ) -> (CostGrowth, String) {
+    pub fn growth_and_summary(&self, resource: MeasuredResource, service_cost_per_second: f64) -> (CostGrowth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_still_present());
         let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.

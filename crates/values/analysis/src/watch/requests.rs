@@ -43,7 +43,7 @@ impl Requests {
             let differs = |place: &LabelMeaning, own| {
                 place.find_label_value(&series.labels).zip(place.find_label_value(own)).is_some_and(|(a, b)| a != b)
             };
-            let agrees = |own| !LabelMeaning::MEANINGS_THAT_LOCATE_DEPLOYMENT.iter().any(|place| differs(place, own));
+            let agrees = |own| !LabelMeaning::DEPLOYMENT_SCOPE.iter().any(|place| differs(place, own));
             fleet
                 .processes
                 .iter()

@@ -22,7 +22,7 @@ use crate::judge::subject::MeasuredResource;
 pub const REGRESSION_HISTORY_MS: i64 = DAY_MS;
 /// How long a release must run, counted from its first profile, before it can pass the regression check. That is the warm-up time plus the
 /// time that is compared.
-pub const RELEASE_RUNTIME_BEFORE_PASS_MIN_MS: i64 = WARM_UP_MS + SIDE_MS;
+pub const RELEASE_SOAK_MIN_MS: i64 = WARM_UP_MS + SIDE_MS;
 /// Only this many of the costliest environments are searched.
 const ENVIRONMENTS_MAX: usize = 32;
 /// The baseline of a comparison should have at least this many samples. If it has fewer, it is extended into the past, up to a length of
@@ -151,7 +151,7 @@ impl<'a> Scan<'a> {
         let since_ms = stages[stage].span().from_ms;
         let last = after.last().map_or(stage, |slice| slice.stage);
         let is_running = stages[last].span().until_ms + PAUSE_MS > now_ms;
-        let is_young = is_running && now_ms < since_ms + RELEASE_RUNTIME_BEFORE_PASS_MIN_MS;
+        let is_young = is_running && now_ms < since_ms + RELEASE_SOAK_MIN_MS;
         match span_of(after).length_ms() * 2 < SIDE_MS {
             is_short if is_young && (is_short || self.search.may_wait) => Some(NoVerdictReason::TooYoung),
             true if after.is_empty() && is_running => Some(NoVerdictReason::TooFewSamples),

@@ -20,7 +20,7 @@ use crate::report::CallerOrCalleeRow;
 
 /// Limits on the size of a list of callers or callees.
 #[derive(Clone, Copy, Debug)]
-pub struct CallListLimits {
+pub struct CallTreeLimits {
     /// Maximum number of calls between the requested function and a listed row.
     pub depth: usize,
     /// Maximum number of rows, not counting the requested function. If children of a row are left out, one extra row shows their sum.
@@ -32,7 +32,7 @@ impl WeightedTree {
     pub fn callers(
         &self,
         function: &str,
-        limits: CallListLimits,
+        limits: CallTreeLimits,
         total: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
         let frames = Frames::new(self, Some(function));
@@ -48,7 +48,7 @@ impl WeightedTree {
     pub fn callees(
         &self,
         function: Option<&str>,
-        limits: CallListLimits,
+        limits: CallTreeLimits,
         total: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
         let frames = Frames::new(self, function);
@@ -172,7 +172,7 @@ impl<'a> Frames<'a> {
         name: &str,
         starts: Vec<Path>,
         step: impl Fn(Path, &mut Vec<Path>),
-        limits: CallListLimits,
+        limits: CallTreeLimits,
         total: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
         let root = self.candidate(name, None, starts);
@@ -251,7 +251,7 @@ struct Listed<'a> {
 
 fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &AggregatedProfileValue) -> Vec<CallerOrCalleeRow> {
     let to_amount =
-        |cost: ExactCost| SampleCost { sum: cost.sum, value: tree.to_value(cost.units) }.to_amount_with_share(total);
+        |cost: ExactCost| SampleCost { sum: cost.sum, value: tree.to_value(cost.units) }.with_share_of(total);
     let mut rows = Vec::new();
     // Each entry is a row index and a flag. An entry with the flag set is popped after that row's children, and adds one row with the sum
     // of the omitted children.

@@ -9,7 +9,7 @@ use crate::report::CallerOrCalleeRow;
 use crate::report::tests::cores;
 
 const RECURSIVE: &str = "main;a;f;x 1, main;b;f;x 2, main;b;f;y 4, main;b;f;g;f;x 8, main;b 16, main;c 32";
-const ALL: CallListLimits = CallListLimits { depth: usize::MAX, rows: usize::MAX };
+const ALL: CallTreeLimits = CallTreeLimits { depth: usize::MAX, rows: usize::MAX };
 
 /// Builds a tree from parts, each with folded stacks that are separated by commas, and their weight.
 fn weighted(parts: &[(&str, f64)]) -> WeightedTree {
@@ -36,7 +36,7 @@ fn callers(stacks: &str, function: &str) -> Vec<String> {
     lines(&weighted(&[(stacks, 1.0)]).callers(function, ALL, &cores(1.0)))
 }
 
-fn callees(stacks: &str, function: Option<&str>, limits: CallListLimits) -> Vec<String> {
+fn callees(stacks: &str, function: Option<&str>, limits: CallTreeLimits) -> Vec<String> {
     lines(&weighted(&[(stacks, 1.0)]).callees(function, limits, &cores(1.0)))
 }
 
@@ -71,17 +71,17 @@ fn a_function_has_one_tree_of_calls() {
 
 #[test]
 fn a_cut_changes_no_listed_number() {
-    let cut = |depth, rows| callees(RECURSIVE, Some("main"), CallListLimits { depth, rows });
+    let cut = |depth, rows| callees(RECURSIVE, Some("main"), CallTreeLimits { depth, rows });
     assert_eq!(cut(1, 9), ["main 63", " c 32", " b 30", " a 1"]);
     assert_eq!(cut(9, 3), ["main 63", " c 32", " b 30", "  f 14", "   other* 14", " other* 1"]);
     assert_eq!(cut(0, 9), ["main 63"]);
-    let real = callees("f;other 2, f;g 1", Some("f"), CallListLimits { depth: 9, rows: 1 });
+    let real = callees("f;other 2, f;g 1", Some("f"), CallTreeLimits { depth: 9, rows: 1 });
     assert_eq!(real, ["f 3", " other 2", " other* 1"], "a real function of that name is not the rest");
 }
 
 #[test]
 fn siblings_of_equal_cost_are_sorted_by_name() {
-    let rows = callees("z 1, a 1, b 1, heavy 2, zz 1", None, CallListLimits { depth: 1, rows: 4 });
+    let rows = callees("z 1, a 1, b 1, heavy 2, zz 1", None, CallTreeLimits { depth: 1, rows: 4 });
     assert_eq!(rows, ["total 6", " heavy 2", " a 1", " b 1", " z 1", " other* 1"]);
 }
 
@@ -170,7 +170,7 @@ proptest! {
 #[test]
 fn equal_sums_are_cut_by_name_in_any_order_of_the_nodes() {
     for stacks in ["x;b;f 1, y;b;f 2, a;f 3", "a;f 3, y;b;f 2, x;b;f 1"] {
-        let rows = weighted(&[(stacks, 0.1)]).callers("f", CallListLimits { depth: 1, rows: 1 }, &cores(1.0));
+        let rows = weighted(&[(stacks, 0.1)]).callers("f", CallTreeLimits { depth: 1, rows: 1 }, &cores(1.0));
         assert_eq!(Vec::from_iter(rows.iter().map(|row| row.function.as_str())), ["f", "a", "other"]);
         assert_eq!(rows[1].total.value, rows[2].total.value);
     }

@@ -9,16 +9,15 @@ use rand::seq::SliceRandom as _;
 
 use super::*;
 use crate::coverage::{
-    ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
-    SampleSumsForGroupByValues,
+    ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
 };
 use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
 use crate::function_series::{AllFunctionsTotalPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery};
 use crate::function_sums::SelfAndTotalByFunction;
-use crate::heatmap::{HeatmapDot, HeatmapDotKey, HeatmapDotKind, HeatmapDotsForGroupByValues, HeatmapQuery};
+use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
 use crate::query::{
-    AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeriesResult, PartialPoint,
-    PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesOfFunction, TimeSeriesQuery,
+    AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeriesResult, FunctionTimeSeries,
+    PartialPoint, PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
 use crate::selector::Selector;
 use crate::top_k::HeaviestNodesRequest;
@@ -147,7 +146,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
                 group: group.clone(),
                 points: vec![AllFunctionsTotalPoint { timestamp, value }],
             };
-            let function = TimeSeriesOfFunction { group, function: format!("f{name}"), points };
+            let function = FunctionTimeSeries { group, function: format!("f{name}"), points };
             PartialResult::FunctionSeries(FunctionSeriesResult { functions: vec![function], totals: vec![totals] })
         }
         PartialQuery::Functions(asked) => {
@@ -164,14 +163,11 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
         }
         PartialQuery::Heatmap(_) => {
             let key = HeatmapDotKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
-            PartialResult::Heatmap(vec![HeatmapDotsForGroupByValues {
-                group,
-                dots: vec![HeatmapDot { key, value, labels }],
-            }])
+            PartialResult::Heatmap(vec![HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
             let summaries = vec![ConsecutivePushesSummary::from_push(timestamp.0, value)];
-            let groups = vec![SampleSumsForGroupByValues { group, sums: vec![(0, value)] }];
+            let groups = vec![GroupSampleSums { group, sums: vec![(0, value)] }];
             let processes = vec![ProcessPushTimesAndSums { labels, summaries, groups }];
             PartialResult::Coverage(PushTimesAndSums { processes, ..PushTimesAndSums::new(asked.cell_ms) })
         }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CallTreeOfDataSource, CallTreeSet, CallTrie, CallTriesCachedByQuerier, ConditionsForSendingCompleteTrees};
+use super::{CachedCallTries, CallTreeOfDataSource, CallTreeSet, CallTrie, CompleteTreeConditions};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -28,9 +28,9 @@ pub struct HeaviestNodesRequest {
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<HeaviestNodesOfOneServer>>,
+    pub listed: Option<Arc<LocalTopK>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<ConditionsForSendingCompleteTrees>,
+    pub whole: Option<CompleteTreeConditions>,
 }
 
 impl Default for HeaviestNodesRequest {
@@ -67,13 +67,13 @@ impl HeaviestNodesRequest {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeaviestNodesOfOneServer {
+pub struct LocalTopK {
     names: Vec<String>,
     nodes: Vec<LocalTopKNode>,
     bound: i64,
 }
 
-/// A node of a [`HeaviestNodesOfOneServer`].
+/// A node of a [`LocalTopK`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalTopKNode {
     /// The index of the parent. The root has 0.
@@ -86,7 +86,7 @@ pub struct LocalTopKNode {
     pub rest: i64,
 }
 
-impl HeaviestNodesOfOneServer {
+impl LocalTopK {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_total_max` is the largest total that an omitted node may have.
     pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
@@ -198,8 +198,8 @@ impl HeaviestNodesOfOneServer {
     }
 }
 
-impl From<&HeaviestNodesOfOneServer> for CallTreeOfDataSource {
-    fn from(top: &HeaviestNodesOfOneServer) -> Self {
+impl From<&LocalTopK> for CallTreeOfDataSource {
+    fn from(top: &LocalTopK) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
@@ -208,10 +208,10 @@ impl From<&HeaviestNodesOfOneServer> for CallTreeOfDataSource {
 #[derive(Clone, Debug)]
 pub enum PrunedTreeSet {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(HeaviestNodesOfOneServer),
+    Top(LocalTopK),
     /// The complete, unmerged trees, which the querier's request allows. The second field identifies the call tries that the querier
     /// already has, and that need not be sent. A call trie holds a tree's paths without values.
-    Trees(Vec<CallTreeOfDataSource>, Arc<CallTriesCachedByQuerier>),
+    Trees(Vec<CallTreeOfDataSource>, Arc<CachedCallTries>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
     Whole(Tree),
@@ -240,7 +240,7 @@ impl CallTreeSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<HeaviestNodesOfOneServer> {
+fn take(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopK> {
     // If the trees have at most `small` nodes, send all of them. `small` is capped, because visiting all nodes of larger trees would exceed
     // the limit on the nodes that a merge may create.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
@@ -255,9 +255,9 @@ fn take(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -
     Some(top)
 }
 
-fn take_all(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<HeaviestNodesOfOneServer> {
+fn take_all(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopK> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| HeaviestNodesOfOneServer::whole(tree)),
+        [tree] => tree.is_ordered().then(|| LocalTopK::whole(tree)),
         _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
     }
 }
@@ -267,7 +267,7 @@ fn descend(
     trees: &[Vec<CallTreeOfDataSource>; 1],
     demand: &HeaviestNodesRequest,
     takes_all: bool,
-) -> Option<HeaviestNodesOfOneServer> {
+) -> Option<LocalTopK> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -287,5 +287,5 @@ fn descend(
             return None;
         }
     }
-    Some(HeaviestNodesOfOneServer::from_merge(&merge, &taken, bound))
+    Some(LocalTopK::from_merge(&merge, &taken, bound))
 }

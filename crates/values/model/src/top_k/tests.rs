@@ -75,10 +75,10 @@ fn on_sorted_names(source: &Tree) -> CallTreeOfDataSource {
     )
 }
 
-fn top_k_of(source: CallTreeOfDataSource, max_nodes: usize) -> Option<HeaviestNodesOfAllServers<1>> {
+fn top_k_of(source: CallTreeOfDataSource, max_nodes: usize) -> Option<GlobalTopK<1>> {
     let mut tree_set = CallTreeSet::default();
     tree_set.add(source);
-    match HeaviestNodesOfAllServers::find([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes)) {
+    match GlobalTopK::find([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes)) {
         TopKSearchOutcome::Exact(top_k) => Some(top_k),
         TopKSearchOutcome::NeedsWholeTrees => None,
         TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
@@ -98,7 +98,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
-            Some(ConditionsForSendingCompleteTrees { bytes_max, ..Default::default() })
+            Some(CompleteTreeConditions { bytes_max, ..Default::default() })
         } else {
             None
         };
@@ -121,12 +121,9 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
             Link::Remote | Link::Whole(_) => match tree_set.prune_to_requested_nodes() {
                 PrunedTreeSet::Top(top) => {
                     sent += top.nodes().len();
-                    let checked = HeaviestNodesOfOneServer::new(
-                        top.names().to_vec(),
-                        top.nodes().to_vec(),
-                        top.max_total_of_omitted_node(),
-                    )
-                    .unwrap();
+                    let checked =
+                        LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.max_total_of_omitted_node())
+                            .unwrap();
                     all.add((&checked).into());
                 }
                 PrunedTreeSet::Trees(trees, _) => {
@@ -147,14 +144,10 @@ fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
     max_nodes: usize,
-) -> (Option<HeaviestNodesOfAllServers<SIDES>>, usize) {
+) -> (Option<GlobalTopK<SIDES>>, usize) {
     let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
     for round in 0..8 {
-        match HeaviestNodesOfAllServers::find(
-            sides(round).map(|stacks| ask(&stacks, links, &demand).0),
-            max_nodes,
-            &demand,
-        ) {
+        match GlobalTopK::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
             TopKSearchOutcome::Exact(top_k) => return (Some(top_k), round),
             TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
             TopKSearchOutcome::NeedsWholeTrees => return (None, round),
@@ -212,7 +205,7 @@ proptest! {
         prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
         // The list for an export has the same paths as that of a lazy merge over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
-        prop_assert_eq!((top_k.to_shown_path_list(), top_k.smallest_shown_total()), (halves.to_shown_path_list(), halves.smallest_shown_total()));
+        prop_assert_eq!((top_k.to_visible_call_paths(), top_k.smallest_shown_total()), (halves.to_visible_call_paths(), halves.smallest_shown_total()));
     }
 
     #[test]
@@ -356,10 +349,9 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 #[test]
 fn a_malformed_local_top_k_is_refused() {
     let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
-    let check = |child: LocalTopKNode| {
-        HeaviestNodesOfOneServer::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok()
-    };
-    assert!(check(node(0, 0, 1, 1)) && HeaviestNodesOfOneServer::new(Vec::new(), Vec::new(), 0).is_err());
+    let check =
+        |child: LocalTopKNode| LocalTopK::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok();
+    assert!(check(node(0, 0, 1, 1)) && LocalTopK::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -465,17 +457,15 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes = |tree: &CallTreeOfDataSource,
-                 demand: HeaviestNodesRequest,
-                 bytes_max: usize,
-                 known: CallTriesCachedByQuerier| {
-        let whole = Some(ConditionsForSendingCompleteTrees { bytes_max, known: Arc::new(known) });
-        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
-        (0..3).for_each(|_| tree_set.add(tree.clone()));
-        let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
-        Some(Vec::from_iter(trees.iter().map(CallTreeOfDataSource::len)))
-    };
-    let unknown = CallTriesCachedByQuerier::default;
+    let sizes =
+        |tree: &CallTreeOfDataSource, demand: HeaviestNodesRequest, bytes_max: usize, known: CachedCallTries| {
+            let whole = Some(CompleteTreeConditions { bytes_max, known: Arc::new(known) });
+            let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
+            (0..3).for_each(|_| tree_set.add(tree.clone()));
+            let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
+            Some(Vec::from_iter(trees.iter().map(CallTreeOfDataSource::len)))
+        };
+    let unknown = CachedCallTries::default;
     for max_nodes in [1, 1000] {
         assert_eq!(
             sizes(&dense, HeaviestNodesRequest::for_first_round(max_nodes), 10_000, unknown()),
@@ -489,7 +479,7 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = CallTriesCachedByQuerier::from_ids([sparse.trie().id()]);
+    let known = CachedCallTries::from_ids([sparse.trie().id()]);
     assert_eq!(sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 

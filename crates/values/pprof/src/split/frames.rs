@@ -11,8 +11,8 @@ use super::{SERVER_LABELS, SamplesGroupedByLabels};
 use crate::demangle::{demangle, may_be_mangled};
 use crate::error::DecodeError;
 use crate::frame::{
-    Function, Line, Location, Mapping, ProfileFrame, SampleRangeWithEqualLabels, StringRef, StringTable,
-    UncheckedStrings, ValueType,
+    Function, LabelledSampleRange, Line, Location, Mapping, ProfileFrame, StringRef, StringTable, UncheckedStrings,
+    ValueType,
 };
 use crate::id_map::ABSENT;
 use crate::normalise::{NormalisedSamples, StubLocation, add_values};
@@ -149,7 +149,7 @@ impl FrameWriter {
             let labels = labels
                 .map(|(n, v)| (label_strings.get(&mut self.texts, n), label_strings.get(&mut self.texts, v)))
                 .collect();
-            frame.groups.push(SampleRangeWithEqualLabels {
+            frame.groups.push(LabelledSampleRange {
                 labels,
                 samples_start,
                 samples_end: frame.sample_stacks.len() as u32,

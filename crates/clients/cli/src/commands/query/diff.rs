@@ -4,7 +4,7 @@
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::compare::ProfileComparisonOptions;
-use flamelake_client::compare::compare_baseline_with_candidate_on_server;
+use flamelake_client::compare::compare_profile_selections;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::TABLE_ROWS_MAX;
 
@@ -34,7 +34,7 @@ pub(super) async fn show(
         all_functions: true,
         ..ProfileComparisonOptions::default()
     };
-    let compared = compare_baseline_with_candidate_on_server(base, queries, &options).await?;
+    let compared = compare_profile_selections(base, queries, &options).await?;
     let Some((types, found)) = compared.filter(|(_, found)| found.baseline.profiles + found.candidate.profiles > 0)
     else {
         show_warnings(queries.client());

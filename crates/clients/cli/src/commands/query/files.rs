@@ -5,9 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::kind::{
-    is_preferred_over_duplicate_type, resolve_profile_types, warning_if_memory_resolved_to_allocations,
-};
+use flamelake_analysis::kind::{is_preferred_duplicate, memory_fallback_warning, resolve_profile_types};
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::type_name::{is_cpu_profile_type, is_snapshot_type};
 use flamelake_api::go_pgo_rejection_reason;
@@ -31,9 +29,7 @@ const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
     let types = queries.resolve_wanted_profile_types().await?;
-    if let Some(warning) =
-        warning_if_memory_resolved_to_allocations(queries.wanted_type.as_deref().unwrap_or_default(), &types)
-    {
+    if let Some(warning) = memory_fallback_warning(queries.wanted_type.as_deref().unwrap_or_default(), &types) {
         crate::output::terminal::print_to_stderr(warning);
     }
     let profile_type = choose_one(types);
@@ -97,8 +93,8 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
 /// Chooses one of several profile types that measure the same thing, because the pprof file can hold only one. Prints a note that lists the
 /// omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
-    let best = (0..types.len())
-        .reduce(|best, at| if is_preferred_over_duplicate_type(&types[at], &types[best]) { at } else { best })?;
+    let best =
+        (0..types.len()).reduce(|best, at| if is_preferred_duplicate(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);
     if !types.is_empty() {
         print_to_stderr(&format!(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, LastLogPositionInBlocks,
+    AppendRequest, FlushedLogPosition, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
@@ -86,7 +86,7 @@ impl Process {
         let watermarks = state
             .covered
             .iter()
-            .map(|(log, through)| LastLogPositionInBlocks { log: log.clone(), through: *through })
+            .map(|(log, through)| FlushedLogPosition { log: log.clone(), through: *through })
             .collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_journal::open_replayable_logs;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use futures::FutureExt as _;
 use object_store::ObjectStoreExt as _;
@@ -20,7 +20,7 @@ use crate::restart::process::{Process, logs, logs_by};
 async fn seal_from_outside(bucket: &Bucket) {
     let store = logs(bucket);
     for epoch in open_replayable_logs(&store, "one", None).await.unwrap() {
-        epoch.seal_and_return_last_segment_number().await.unwrap();
+        epoch.seal().await.unwrap();
     }
 }
 
@@ -107,14 +107,10 @@ async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
     let faults = StorageFaults::default();
     let clock =
         Arc::new(JumpingClock { clock: SystemClock::shared(), store: Arc::clone(&store), object: Mutex::default() });
-    let bucket = Bucket::from_store(
-        Arc::clone(&store) as _,
-        RetryPolicy::single_attempt(),
-        BucketClockAndMetricsRegistry::default(),
-    );
+    let bucket =
+        Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::single_attempt(), BucketDependencies::default());
     let faulty = FaultyStore::new(Arc::clone(&store) as _, faults.clone());
-    let own =
-        Bucket::from_store(Arc::new(faulty), RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
+    let own = Bucket::from_store(Arc::new(faulty), RetryPolicy::single_attempt(), BucketDependencies::default());
     let process = Process::start_with_logs(&own, logs_by(Arc::clone(&clock) as _, &own)).await;
     process.push(0).await.unwrap();
     let epoch = process.logs.epochs("one").await.unwrap().pop().unwrap();

@@ -8,7 +8,7 @@ use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_catalog::Commit;
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
-use flamelake_object_storage::{Bucket, BucketClockAndMetricsRegistry, RetryPolicy};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
@@ -28,8 +28,7 @@ fn plain_and_slow(operation: StorageOperation, key_part: &str) -> (Bucket, Bucke
         StorageFault::Delay(Duration::from_secs(10)),
     );
     let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults));
-    let bucket =
-        |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketClockAndMetricsRegistry::default());
+    let bucket = |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDependencies::default());
     (bucket(store as _), bucket(slow as _))
 }
 

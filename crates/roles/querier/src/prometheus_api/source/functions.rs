@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, TimeSeriesOfFunction,
+    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
 };
 use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::{MatchOp, Matcher};
@@ -75,7 +75,7 @@ fn series(
     let metric = selected.metric;
     let value = |point: &FunctionPoint| if metric == Metric::Function { point.total } else { point.self_value };
     let matching =
-        |part: &TimeSeriesOfFunction| selected.function.iter().all(|matcher| matcher.matches_value(&part.function));
+        |part: &FunctionTimeSeries| selected.function.iter().all(|matcher| matcher.matches_value(&part.function));
     let mut all: BTreeMap<_, BTreeMap<i64, i64>> = BTreeMap::new();
     for part in answer.functions.into_iter().filter(matching) {
         let mut labels = LabelsBuilder::default();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     fn answer() -> FunctionSeriesResult {
-        let part = |function: &str, pod: &str, points: &[(i64, i64, i64)]| TimeSeriesOfFunction {
+        let part = |function: &str, pod: &str, points: &[(i64, i64, i64)]| FunctionTimeSeries {
             group: vec![Some(pod.to_owned()), None],
             function: function.to_owned(),
             points: points

@@ -7,7 +7,7 @@ use flamelake_analysis::reading::AggregationMethod;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_snapshot_type, label_name};
-use flamelake_promql::{FunctionValueKindRequirement, ValueKind, promql_execution_error};
+use flamelake_promql::{ValueKind, ValueKindRequirement, promql_execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
@@ -65,9 +65,9 @@ impl ProfileSource<'_> {
 /// must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
-    demand: FunctionValueKindRequirement,
+    demand: ValueKindRequirement,
 ) -> Result<Option<String>, StatusError> {
-    let FunctionValueKindRequirement { function, value_kind } = demand;
+    let ValueKindRequirement { function, value_kind } = demand;
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
@@ -94,8 +94,8 @@ mod tests {
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
         let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
-        let rate = FunctionValueKindRequirement { function: "rate", value_kind: ValueKind::Amount };
-        let deriv = FunctionValueKindRequirement { function: "deriv", value_kind: ValueKind::State };
+        let rate = ValueKindRequirement { function: "rate", value_kind: ValueKind::Amount };
+        let deriv = ValueKindRequirement { function: "deriv", value_kind: ValueKind::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());

@@ -5,8 +5,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    BaselineOrCandidateCosts, Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable,
-    ProcessCost, ProfileComparisonOptions, TIME_SLICES_MAX, compare_baseline_with_candidate,
+    Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProcessCost,
+    ProfileComparisonOptions, ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch;
@@ -59,7 +59,7 @@ impl SimulatedFleet {
         Self { version, measure: AggregationMethod::Rate, seconds: 10.0, stacks, costs }
     }
 
-    fn observe(&self) -> BaselineOrCandidateCosts {
+    fn observe(&self) -> ProfileSetCosts {
         let pods = self.costs.len();
         let profiles = self.costs[0].len();
         let process = |(pod, profiles): (usize, &Vec<Vec<f64>>)| {
@@ -82,12 +82,7 @@ impl SimulatedFleet {
             together,
             ..AggregatedProfileValue::default()
         };
-        BaselineOrCandidateCosts {
-            name: format!("1.{}.0", self.version),
-            reading: Some(reading),
-            processes,
-            filtered_out: 0.0,
-        }
+        ProfileSetCosts { name: format!("1.{}.0", self.version), reading: Some(reading), processes, filtered_out: 0.0 }
     }
 
     /// Merges the profiles for whose pod and number `is_wanted` is true.
@@ -127,7 +122,7 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
                 1_000_000,
             );
         }
-        for fingerprint in sides[side].choose_processes_to_read_individually(&sides[1 - side]) {
+        for fingerprint in sides[side].choose_representative_processes(&sides[1 - side]) {
             table.add_row(
                 ComparisonRowScope::Process(side),
                 &[fleet.merge(|pod, _| pod as u64 == fingerprint % 1000).into()],
@@ -135,5 +130,5 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
             );
         }
     }
-    compare_baseline_with_candidate(sides.each_ref(), &table, &subject, options)
+    compare_profile_sets(sides.each_ref(), &table, &subject, options)
 }

@@ -21,7 +21,7 @@ fn merge(runs: &[RecordedRun]) -> Tree {
 }
 
 /// Each run is a process that keeps one core busy.
-fn observe(side: usize, runs: &[RecordedRun]) -> BaselineOrCandidateCosts {
+fn observe(side: usize, runs: &[RecordedRun]) -> ProfileSetCosts {
     let process = |(at, run): (usize, &RecordedRun)| {
         let sum = run.iter().map(|it| it.1 as f64).sum();
         ProcessCost { fingerprint: (side * 1000 + at) as u64, cost: sum, sum, levels: vec![1.0] }
@@ -39,7 +39,7 @@ fn observe(side: usize, runs: &[RecordedRun]) -> BaselineOrCandidateCosts {
         together: 1.0,
         ..AggregatedProfileValue::default()
     };
-    BaselineOrCandidateCosts { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
+    ProfileSetCosts { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
 }
 
 /// Returns the comparisons for the same work and for the same load.
@@ -58,12 +58,7 @@ fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
         runs.chunks(1).for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000));
     }
     [false, true].map(|same_load| {
-        compare_baseline_with_candidate(
-            sides.each_ref(),
-            &table,
-            &subject,
-            &ProfileComparisonOptions { same_load, ..OPTIONS },
-        )
+        compare_profile_sets(sides.each_ref(), &table, &subject, &ProfileComparisonOptions { same_load, ..OPTIONS })
     })
 }
 
@@ -136,7 +131,7 @@ fn a_slower_library_is_judged_at_its_caller() {
     };
     let expected = (share(&builds[1]) / share(&builds[0]) - 1.0) * share(&builds[0]) / (1.0 + share(&builds[0]));
     for found in compare_runs([&builds[0], &builds[1]]) {
-        let RegressionVerdictOnCandidate { function, growth, explanation, .. } = found.release.unwrap();
+        let RegressionVerdict { function, growth, explanation, .. } = found.release.unwrap();
         assert!(function == "main.readRules" && (growth / expected - 1.0).abs() < 0.2, "{expected}: {}", found.summary);
         assert!(
             explanation.calls.contains("go-toml.") && explanation.in_place_of.contains("go-toml/v2."),

@@ -79,16 +79,16 @@ fn the_gate_fails_for_regressions_only() {
 #[test]
 fn the_gate_follows_the_verdict_of_an_older_server() {
     let usual = [0.5, 0.3, 0.2];
-    let passes = |explained: &str| RegressionVerdictOnCandidate {
+    let passes = |explained: &str| RegressionVerdict {
         verdict: ReleaseVerdict::Pass,
         explained: vec![explained.to_owned()],
-        ..RegressionVerdictOnCandidate::default()
+        ..RegressionVerdict::default()
     };
-    let fails = |growth: f64| RegressionVerdictOnCandidate {
+    let fails = |growth: f64| RegressionVerdict {
         verdict: ReleaseVerdict::Fail,
         function: "encode".to_owned(),
         growth,
-        ..RegressionVerdictOnCandidate::default()
+        ..RegressionVerdict::default()
     };
     for (after, release, expected) in [
         ([0.5, 0.3, 0.4], passes("log"), ""),
@@ -166,7 +166,7 @@ fn under_the_same_load_the_total_counts_if_no_function_is_large() {
 #[test]
 fn a_run_that_takes_longer_costs_more() {
     // Both runs keep one core busy, but the second takes 20 s instead of 10 s.
-    let run = |seconds: i64| BaselineOrCandidateCosts {
+    let run = |seconds: i64| ProfileSetCosts {
         reading: Some(crate::reading::AggregatedProfileValue {
             sum: seconds * 1_000_000_000,
             profiles: 1,
@@ -176,7 +176,7 @@ fn a_run_that_takes_longer_costs_more() {
             ..Default::default()
         }),
         processes: vec![ProcessCost::default()],
-        ..BaselineOrCandidateCosts::default()
+        ..ProfileSetCosts::default()
     };
     let subject = ComparisonRequestProperties {
         unit: "nanoseconds".to_owned(),
@@ -184,13 +184,10 @@ fn a_run_that_takes_longer_costs_more() {
         ..ComparisonRequestProperties::default()
     };
     let table = ComparisonTable::new(&Default::default(), 1.0);
-    let found = compare_baseline_with_candidate([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
+    let found = compare_profile_sets([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));
     assert_eq!((blame(found.find_cost_growth_above(BOUND)), found.notes[0].kind.as_str()), ("total", "lengths_differ"));
-    assert_eq!(
-        compare_baseline_with_candidate([&run(10), &run(20)], &table, &subject, &OPTIONS).total_change,
-        Some(0.0)
-    );
+    assert_eq!(compare_profile_sets([&run(10), &run(20)], &table, &subject, &OPTIONS).total_change, Some(0.0));
 }
 
 #[test]

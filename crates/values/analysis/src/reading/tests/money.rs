@@ -18,7 +18,7 @@ fn read_processes(processes: Vec<ProcessPushTimesAndSums>, seconds: i64) -> Aggr
         sample_labels: SampleLabelNames::default(),
     };
     AggregatedProfileValues::new(
-        vec![PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.summary_interval_ms()) }],
+        vec![PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.push_summary_interval_ms()) }],
         scope,
     )
 }
@@ -37,11 +37,7 @@ fn one_core(
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessPushTimesAndSums {
-        labels,
-        summaries,
-        groups: vec![SampleSumsForGroupByValues { group: vec![annotation], sums }],
-    }
+    ProcessPushTimesAndSums { labels, summaries, groups: vec![GroupSampleSums { group: vec![annotation], sums }] }
 }
 
 #[test]

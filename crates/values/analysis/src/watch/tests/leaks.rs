@@ -20,7 +20,7 @@ struct Age {
 /// Returns the number of memory samples that the function under test holds.
 type Habit = fn(&Age) -> f64;
 
-fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, MemoryOrGoroutineLeak)> {
+fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, ResourceLeak)> {
     let mut dice = Dice::new(seed);
     let mut storage = Storage::default();
     let traffic = dice.traffic(CELLS);
@@ -53,7 +53,7 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Memory
     judge_leaks(&storage)
 }
 
-pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, MemoryOrGoroutineLeak)> {
+pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, ResourceLeak)> {
     let Ok(plan) = LeakCheckPlan::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
     let sites = |(part, pushes): &(ProfileSelection, u64)| find_leak_sites(&storage.tree(part), *pushes);
     let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();
@@ -65,7 +65,7 @@ pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, MemoryOrGoroutineLe
         let LeakVerdict::Leaks(leak) = plan.check_function_for_leak(&sums) else { return None };
         Some((function, *leak))
     };
-    plan.choose_possibly_leaking_functions(&probes).into_iter().filter_map(judge).collect()
+    plan.choose_leak_suspects(&probes).into_iter().filter_map(judge).collect()
 }
 
 #[test]

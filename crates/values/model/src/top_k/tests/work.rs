@@ -48,10 +48,7 @@ fn count_work(fleet: Fleet) -> usize {
         members[day % MEMBERS].push(CallTreeOfDataSource::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(ConditionsForSendingCompleteTrees {
-        bytes_max: fleet.offer_bytes,
-        ..ConditionsForSendingCompleteTrees::default()
-    });
+    let offer = Some(CompleteTreeConditions { bytes_max: fleet.offer_bytes, ..CompleteTreeConditions::default() });
     let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
@@ -68,7 +65,7 @@ fn count_work(fleet: Fleet) -> usize {
             sent += received.iter().map(CallTreeOfDataSource::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));
         }
-        match HeaviestNodesOfAllServers::find([all], MAX_NODES, &demand) {
+        match GlobalTopK::find([all], MAX_NODES, &demand) {
             TopKSearchOutcome::Exact(top_k) => {
                 assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(MAX_NODES))), "{fleet:?}");
                 return VISITS.get() + sent;

@@ -286,7 +286,7 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 mod tests {
     use flamelake_analysis::reading::{self, AggregatedProfileValues, ProfileAggregationParams};
     use flamelake_model::coverage::{
-        ConsecutivePushesSummary, ProcessPushTimesAndSums, PushTimesAndSums, SampleSumsForGroupByValues,
+        ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums,
     };
     use flamelake_model::process::SampleLabelNames;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
@@ -306,7 +306,7 @@ mod tests {
         ProcessPushTimesAndSums {
             labels: Labels::default(),
             summaries,
-            groups: vec![SampleSumsForGroupByValues { group: Vec::new(), sums }],
+            groups: vec![GroupSampleSums { group: Vec::new(), sums }],
         }
     }
 
