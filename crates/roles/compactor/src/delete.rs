@@ -213,7 +213,7 @@ impl Compactor {
                     }
                 }
                 Ok(left) => pending += left,
-                // `advance_deletes_and_count_unfinished` has already logged each failure.
+                // `advance_tenant_deletes` has already logged each failure.
                 Err(_) => {
                     pending += 1;
                     self.metrics.delete_failures_total.inc();

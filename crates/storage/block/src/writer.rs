@@ -168,7 +168,7 @@ pub struct OpenPartition {
 
 impl std::fmt::Debug for OpenPartition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PartitionBeingWritten").field("types", &self.types).finish_non_exhaustive()
+        f.debug_struct("OpenPartition").field("types", &self.types).finish_non_exhaustive()
     }
 }
 

@@ -261,10 +261,7 @@ pub struct PartitionSubsetView<'a> {
 
 impl std::fmt::Debug for PartitionSubsetView<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BlockViewOfSelectedPartitions")
-            .field("block", &self.source().name())
-            .field("parts", &self.parts)
-            .finish()
+        f.debug_struct("PartitionSubsetView").field("block", &self.source().name()).field("parts", &self.parts).finish()
     }
 }
 

@@ -73,7 +73,7 @@ impl SyntheticService {
 }
 
 const OPTIONS: ProfileComparisonOptions = ProfileComparisonOptions {
-    by: SelfOrTotalValue::Own,
+    by: SelfOrTotal::Own,
     confidence: 0.95,
     change_min: 0.0,
     limit: 1000,
@@ -206,7 +206,7 @@ fn a_change_is_told_with_its_size() {
     let few = compare(&before, &after, &ProfileComparisonOptions { change_min: 0.02, limit: 1, ..OPTIONS });
     assert_eq!((few.changed.len(), few.changed_count), (1, 1));
     assert_eq!(compare(&before, &after, &ProfileComparisonOptions { change_min: 0.03, ..OPTIONS }).changed_count, 0);
-    let by_total = compare(&before, &after, &ProfileComparisonOptions { by: SelfOrTotalValue::Total, ..OPTIONS });
+    let by_total = compare(&before, &after, &ProfileComparisonOptions { by: SelfOrTotal::Total, ..OPTIONS });
     let caller = by_total.changed.iter().find(|change| change.function == "main").unwrap();
     assert!(caller.baseline == 1.0 && (caller.same_work.change - share / 2.0).abs() < 0.002, "{caller:?}");
 }

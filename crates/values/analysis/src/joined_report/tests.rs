@@ -57,7 +57,7 @@ fn pieces(measure: AggregationMethod) -> [AggregatedProfileReport; 3] {
 #[test]
 fn a_row_that_is_absent_from_a_piece_counts_as_zero() {
     for (measure, sum) in [(AggregationMethod::Rate, 8_800), (AggregationMethod::Average, 880)] {
-        let all = join_consecutive_reports(&pieces(measure), SelfOrTotalValue::Own, 9).unwrap();
+        let all = join_consecutive_reports(&pieces(measure), SelfOrTotal::Own, 9).unwrap();
         assert_eq!((all.total.value, all.total.sum, all.total.profiles, all.total.seconds), (22.0, sum, 40, 400.0));
         let functions: Vec<_> = all.functions.iter().map(|row| (row.function.as_str(), row.own.value)).collect();
         assert_eq!(functions, [("serve", 12.0), ("export", 10.0)]);
@@ -72,7 +72,7 @@ fn a_row_that_is_absent_from_a_piece_counts_as_zero() {
 #[test]
 fn a_step_can_be_longer_than_the_pieces() {
     let pieces = pieces(AggregationMethod::Rate).map(|piece| AggregatedProfileReport { timestamps: vec![0], ..piece });
-    let all = join_consecutive_reports(&pieces, SelfOrTotalValue::Total, 1).unwrap();
+    let all = join_consecutive_reports(&pieces, SelfOrTotal::Total, 1).unwrap();
     assert_eq!((all.series, all.sums), (vec![Some(22.0)], vec![Some(8_800)]));
     assert_eq!((all.functions.len(), all.functions_found, all.groups.len(), all.groups_found), (1, 2, 1, 2));
 }
@@ -83,7 +83,7 @@ fn rates_and_sums_are_joined_as_sums() {
         piece(0, AggregationMethod::Rate, 2, &[("serve", 3.0)]),
         piece(1, AggregationMethod::Sum, 1, &[("serve", 5.0)]),
     ];
-    let total = join_consecutive_reports(&pieces, SelfOrTotalValue::Own, 9).unwrap().total;
+    let total = join_consecutive_reports(&pieces, SelfOrTotal::Own, 9).unwrap().total;
     assert_eq!((total.measure, total.value, total.text.as_str()), (AggregationMethod::Sum, 65.0, "65"));
-    assert_eq!(join_consecutive_reports(&[], SelfOrTotalValue::Own, 9), None);
+    assert_eq!(join_consecutive_reports(&[], SelfOrTotal::Own, 9), None);
 }

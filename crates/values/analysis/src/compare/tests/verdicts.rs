@@ -113,8 +113,7 @@ fn total_work_and_cost_are_stated_apart() {
     assert_eq!(found.summary, expected);
     let log = &found.changed[0].same_work;
     assert_eq!((log.before.as_str(), log.after.as_str(), found.changed_count), ("0.432 cores", "0.562 cores", 1));
-    let by_total =
-        compare_fleets(fleets.each_ref(), &ProfileComparisonOptions { by: SelfOrTotalValue::Total, ..OPTIONS });
+    let by_total = compare_fleets(fleets.each_ref(), &ProfileComparisonOptions { by: SelfOrTotal::Total, ..OPTIONS });
     assert_eq!(by_total.summary, expected.replace("pods).", "pods) and 1 more."), "main grew too, but log explains it");
 }
 
@@ -295,8 +294,7 @@ fn growth_in_many_callees_has_one_function_and_one_amount() {
         own.summary
     );
     assert_eq!(blame(own.find_cost_growth_above(BOUND)), "main.check");
-    let total =
-        compare_fleets([&fleet(1), &fleet(2)], &ProfileComparisonOptions { by: SelfOrTotalValue::Total, ..OPTIONS });
+    let total = compare_fleets([&fleet(1), &fleet(2)], &ProfileComparisonOptions { by: SelfOrTotal::Total, ..OPTIONS });
     assert_eq!((&*total.changed[0].function, &*total.changed[0].same_work.text), ("main.check", "+0.240 cores"));
 }
 
