@@ -9,8 +9,11 @@ FLAMELAKE := $(CARGO_TARGET_DIR)/release/flamelake
 export FLAMELAKE_BIN ?= $(FLAMELAKE)
 DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
+IS_MAC := $(filter Darwin,$(shell uname -s))
 # macOS allows 256 open files by default, which would leave 64 connections for each port.
-RAISE_OPEN_FILES := $(if $(filter Darwin,$(shell uname -s)),ulimit -Sn 10240;)
+RAISE_OPEN_FILES := $(if $(IS_MAC),ulimit -Sn 10240;)
+# The tests of connections read a server's memory and open files from /proc, which macOS lacks.
+PORTABLE_TESTS := $(if $(IS_MAC),-E "not test(/^connections::/)")
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
 # Tests compile our own crates with little optimisation; `make test-release` tests them as they are released.
@@ -63,7 +66,7 @@ test-real: server ## Test beside real third-party software (scripts/real); night
 
 quick: tools page ## Run within two minutes of an edit: unit tests, laws, simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
-	@$(RAISE_OPEN_FILES) $(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick'
+	@$(RAISE_OPEN_FILES) $(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick $(PORTABLE_TESTS)'
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check

@@ -128,9 +128,11 @@ def main() -> None:
     parser.add_argument("--interval", type=int, default=60, help="seconds between two profiles of a pod")
     parser.add_argument("--stacks", type=int, default=20_000, help="of each service")
     parser.add_argument("--samples", type=int, default=2000, help="of each profile")
+    parser.add_argument("--memory", default=MEMORY["all"], help="the memory limit of the single process")
     parser.add_argument("--only", choices=["one-process", "cluster"])
     parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
     arguments = parser.parse_args()
+    MEMORY["all"] = arguments.memory
     fleet = Fleet(arguments.services, arguments.pods, arguments.interval, draw_profiles(arguments.stacks, arguments.samples))
     start = int(time.time()) // 60 * 60 - SENT_SECONDS - REFRESHES * REFRESH_SECONDS
     graphs: dict[tuple[str, int], Any] = {}
