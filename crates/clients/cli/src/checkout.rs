@@ -46,8 +46,8 @@ pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Re
     }))
 }
 
-/// Lists the existing files whose relative path is a suffix of `file`, longest suffix first. Searches `folder` and its
-/// parents up to `root`.
+/// Finds the local files that may be `file`, a path from a profile. For `/build/shop/cart.go`, it tries `build/shop/cart.go`,
+/// `shop/cart.go` and `cart.go`, and returns matches in that order. Each is looked up in `folder` and its parents up to `root`.
 fn find_by_path(root: &Path, folder: &Path, file: &str) -> Vec<PathBuf> {
     // Remove version suffixes such as `@v1.2.3` from the path. Go adds them to module folders when it builds with `-trimpath`, but the
     // checkout does not have them.
@@ -140,7 +140,8 @@ fn find_mismatch(lines: &[String], function: &str, rows: &[LineRow]) -> Option<S
     if start == 0 {
         return (!lines.iter().any(|line| line.contains(name))).then(|| format!("it has no {name}"));
     }
-    // Go profiles give the exact line of the declaration.
+    // Go profiles give the exact line of a function's declaration, so check only that line. For other languages, also check the next few
+    // lines.
     let count = if rows.last()?.place.file.ends_with(".go") { 1 } else { DECLARATION_LINES };
     let is_declared = lines.iter().skip(start - 1).take(count).any(|line| line.contains(name));
     (!is_declared).then(|| format!("{name} does not begin at line {start}"))

@@ -40,8 +40,8 @@ pub(crate) async fn open_queries(
     range: [i64; 2],
 ) -> QueryClient {
     let queries = QueryClient::new(client, selector, wanted_type, range).await;
-    // Warn only if more than two minutes were cut from the range. The client itself cuts one minute more than the server requires, to allow
-    // for clock skew.
+    // Warn if the start of the range was moved forward by more than two minutes to respect the server's lookback limit. A smaller shift is
+    // not reported, because the client itself adds one minute to allow for clock skew.
     if let Some(lookback) = queries
         .time_range_limits()
         .formatted_max_query_lookback()

@@ -58,7 +58,8 @@ impl GateArgs {
                 format_percent_change(work)
             )
         });
-        // Older servers do not send the field `regressions`, from which the line `outcome` is derived. Omit that line for them.
+        // Print the outcome of the check only if the response has the field `regressions`, on which the outcome is based. Older servers do
+        // not send that field.
         Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
     }
 }

@@ -238,7 +238,8 @@ impl Prober {
             let (fault, may_recover) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
                 Ok(found) if found == value => break,
                 Ok(0) => (Fault::Missing { age, at_ms }, true),
-                // A wrong value, such as that of a duplicate, will not correct itself, so do not retry.
+                // Do not retry the query, because a wrong value will not correct itself. For example, the value is doubled if the profile
+                // was stored twice.
                 Ok(found) => (Fault::Wrong { age, at_ms, value, found }, false),
                 Err(error) => {
                     let may_recover = may_recover(&error);
@@ -306,7 +307,7 @@ flamelake_runtime::metrics! {
 impl Metrics {
     fn new(registry: &Registry) -> Self {
         let metrics = Self::register(registry);
-        // Create all series at zero, so that the first failure shows up as an increase.
+        // Initialise the counter of every outcome to 0, so that Prometheus sees even the first failure as an increase.
         for age in [Age::New, Age::Old] {
             for outcome in ["found", "missing", "wrong", "query_failed"] {
                 metrics.profiles.with_label_values(&[age.word(), outcome]);

@@ -90,7 +90,8 @@ async fn fetch_candidates(wanted: &WordKind, current: &str, flags: Vec<String>) 
     })
 }
 
-/// Determines what can follow the words in `before`, and collects the flags among them that select the server.
+/// Returns the kind of word that can follow the words in `before`. Also returns the flags in `before` that say which server to query, such
+/// as `--url`.
 fn expected_at(before: &[String], current: &str) -> (WordKind, Vec<String>) {
     let mut root = CliCommand::command();
     root.build();

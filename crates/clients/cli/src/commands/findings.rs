@@ -63,8 +63,8 @@ impl Findings {
             Some(id) => {
                 let changed = client.set_finding_dismissed(id.trim(), self.dismiss.is_some()).await?;
                 let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
-                // Also request the list of the service's findings. Only that response contains the resource prices on which the cost
-                // estimates are based.
+                // Dismissing or restoring a finding does not return the resource prices on which its cost estimate is based. Request the
+                // service's list of findings to get them.
                 FindingList { findings: vec![changed], total: 1, ..client.findings(&request).await? }
             }
             None => self.list(&client).await?,

@@ -78,8 +78,8 @@ pub(crate) struct Import {
     target: Target,
 }
 
-/// Parses `--step`, which must be a whole number of seconds. Finer steps are not useful: the source server's times have only millisecond
-/// precision, and steps exist to merge many profiles into one.
+/// Parses `--step`, which must be a whole number of seconds, at least 1. Shorter steps would not be useful, because the purpose of a step
+/// is to merge many profiles into one.
 fn step(text: &str) -> Result<Duration, String> {
     let whole = |step: &Duration| step.as_secs() > 0 && step.subsec_nanos() == 0;
     parse_duration(text)
@@ -142,8 +142,8 @@ impl Import {
         let Some(folder) = user_state_folder() else { return ProgressFile::open(here, &what) };
         std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
         let file = folder.join(self.state_name());
-        // Leave the selector out of the import's identity. Progress is recorded per series, so an import with another selector can share
-        // the progress file.
+        // The progress file stores the import's arguments, and rejects an import with different ones. Leave the selector out of them:
+        // progress is recorded per series, so imports with different selectors can share the file.
         what.as_object_mut().and_then(|what| what.remove("query"));
         ProgressFile::open(&file, &what)
     }

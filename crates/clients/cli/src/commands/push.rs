@@ -153,11 +153,11 @@ impl PushInput {
         self.fetched.clone().map_or_else(|| read(&self.path), unpack)
     }
 
-    /// Converts the file to pprof, so that its cumulative values can be subtracted from those of another file. Returns `None` if its format
-    /// does not allow subtraction.
+    /// Converts the file to pprof, so that its cumulative values can be subtracted from those of another file. Returns a name hint and the
+    /// pprof bytes, or `None` if the format does not allow subtraction.
     ///
-    /// The returned path is a hint for deriving the label `__name__`. It is the file's path for pprof, and the value of `__name__` itself
-    /// for a text format.
+    /// The caller derives the label `__name__` with the help of the hint. For a pprof file, the hint is the file's path. For a text format,
+    /// it is already the value of `__name__`.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
         match self.push.format.or_else(|| ProfileFileFormat::detect(&plain).ok())? {
             ProfileFileFormat::Pprof => Some((path.to_owned(), plain)),
@@ -261,7 +261,8 @@ impl PushInput {
             || counters::is_difference(profile)
     }
 
-    /// Returns the specified or detected format, or `None` if the file would be skipped.
+    /// Returns the file's format, from `--format` or detected from its contents. Returns `None` for an unrecognised file that was found in
+    /// a folder, because such files are skipped.
     fn format(&self) -> anyhow::Result<Option<ProfileFileFormat>> {
         let (_, plain) = self.read()?;
         match self.push.format.map_or_else(|| detect_format(&plain), Ok) {
@@ -271,7 +272,8 @@ impl PushInput {
         }
     }
 
-    /// Returns a suffix such as ` as service_name=shop,pod=a` for a file whose labels come from its path or address.
+    /// Formats the file's labels for the message that reports its push, such as ` as service_name=shop,pod=a`. Returns an empty string
+    /// unless the file was found in a folder or downloaded.
     fn labels(&self) -> String {
         if !self.is_found && self.fetched.is_none() {
             return String::new();
@@ -324,7 +326,7 @@ fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome
         }
     }
     match failed.first() {
-        None if all == 0 => bail!("found no profiles in a known format"),
+        None if all == 0 => bail!("found no profiles in a known format: flamelake push --help lists the formats"),
         None if sources.len() == 1 => Ok(()),
         None => print_to_stdout(&format!("pushed {all} profiles\n")),
         Some(first) => bail!("{} of {all} profiles were not stored; the first error: {first:#}", failed.len()),
@@ -573,7 +575,7 @@ fn read_limited(input: impl Read) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Whether a file is uncompressed or gzipped exactly once, which every reader of pprof supports.
+/// Whether a file is uncompressed, or has exactly one layer of gzip. Every pprof reader supports these two forms.
 fn is_plain_or_gzip(file: &[u8]) -> bool {
     let mut inner = [0; 4];
     !is_compressed(file) || (GzDecoder::new(file).read_exact(&mut inner).is_ok() && !is_compressed(&inner))

@@ -14,7 +14,7 @@ use crate::output::terminal::{Screen, print_to_stderr};
 use crate::output::top;
 use crate::view::View;
 
-/// Number of terminal lines to reserve for output other than the rows and the notes.
+/// Number of terminal lines that the table of functions needs in addition to its rows and the server's notes.
 const FUNCTION_LINES: usize = 4;
 const GROUP_LINES: usize = 3;
 
@@ -56,13 +56,13 @@ fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> 
     })
 }
 
-/// Counts the terminal lines that the report's notes and its price line take up.
+/// Counts the terminal lines needed for the report's notes, and for the line that states the resource prices behind its cost estimates.
 fn count_further_lines(view: &View, report: &AggregatedProfileReport) -> usize {
     view.count_note_lines(report) + usize::from(report.prices.is_some())
 }
 
-/// Removes the prices from a report unless the output is a terminal. Prices would add a cost column to the table, which could break scripts
-/// that read columns by position.
+/// Returns a copy of the report to draw as a table, without its resource prices unless the output is a terminal. Prices add a column to the
+/// table, which could break scripts that read columns by position.
 fn for_table(view: &View, report: &AggregatedProfileReport) -> AggregatedProfileReport {
     AggregatedProfileReport { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
 }

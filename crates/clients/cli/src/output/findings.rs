@@ -66,8 +66,8 @@ pub(crate) fn release(release: &Release, zone: Zone, screen: &Screen) -> String 
     facts.extend((!previous_version.is_empty()).then(|| format!("after {previous_version}")));
     facts.extend((*since_ms > 0).then(|| format!("since {}", zone.show_minute(*since_ms))));
     facts.extend(release.finding.iter().map(|finding| finding.cost_text.clone()).filter(|text| !text.is_empty()));
-    // If the release has a regression, show the summary of that finding in place of `release.reason`. The server keeps updating the
-    // finding, so only its summary agrees with the cost that is printed above it.
+    // If the release has a regression, show the summary of the regression's finding instead of `release.reason`. The cost in the line above
+    // comes from that finding, which the server keeps updating, so `release.reason` could contradict it.
     let reason = release.finding.as_ref().map_or(&release.reason, |finding| &finding.summary);
     let title = screen.paint(BOLD, &screen.escape_name(&format!("{service} {version}")));
     format!("{title}: {}\n{}", screen.escape_sentence(&facts.join(", ")), screen.paragraph(reason, INDENT))

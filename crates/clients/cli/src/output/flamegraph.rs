@@ -47,7 +47,8 @@ pub(crate) fn flamegraph(tree: &[CallerOrCalleeRow], cut: FrameLimits, screen: &
     let bar_columns = BAR_COLUMNS[usize::from(columns.is_some_and(|columns| columns < WIDE_COLUMNS))];
     let width = frames.iter().map(|frame| frame.total.text.chars().count()).fold(VALUE_COLUMNS_MIN, usize::max);
     let before = FLAMEGRAPH_COLUMNS + width + bar_columns;
-    // Deep stacks would leave no room for names. Beyond this indentation, show the depth as a number.
+    // The maximum indentation, so that deep stacks leave room for function names. A deeper frame is not indented further, but is prefixed
+    // with its depth.
     let indent_max = columns.map_or(usize::MAX, |columns| columns.saturating_sub(before) / 2);
     let mut out = String::new();
     for frame in frames {

@@ -186,7 +186,7 @@ impl Create {
                 );
             } else if is_everything(&selector) {
                 bail!(
-                    "{selector} selects all services: nothing was deleted. Repeat the command with --yes to delete them"
+                    "{selector} selects all services: nothing was deleted. Repeat the command with --yes to delete their profiles"
                 );
             }
         }
@@ -225,7 +225,7 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
         clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
             Ok(answer) => answer,
-            // The server may be restarting, and resumes its deletes afterwards.
+            // Keep polling after an error. The server may be restarting, and will then resume the delete.
             Err(_) if failures < FAILURES_MAX => {
                 failures += 1;
                 continue;

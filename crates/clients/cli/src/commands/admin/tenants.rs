@@ -208,7 +208,7 @@ impl Remove {
                 .context("the tenant was not removed: another operator has undone the removal")?;
             SystemClock::shared().sleep(backoff.next_pause()).await;
             match api.get(&path, &[]).await {
-                // The server may be restarting.
+                // Ignore a limited number of failed polls, because the server may be restarting.
                 Err(_) if failures < FAILURES_MAX => failures += 1,
                 answer => {
                     tenant = answer?;

@@ -86,7 +86,8 @@ impl Tokens {
                 match answer["token"].as_str() {
                     _ if self.api.output == CliOutputFormat::Json || create.from_file.is_some() => answer,
                     Some(token) => return print_to_stdout(&format!("{token}\n")),
-                    // Fail instead of printing nothing, so that a script does not use the empty output as a token.
+                    // The token already existed, so the server did not return its secret. Fail, so that a script does not use the empty
+                    // output as a token.
                     None => bail!(
                         "the token {} exists already, and its secret was shown only when it was created: choose another name",
                         create.name

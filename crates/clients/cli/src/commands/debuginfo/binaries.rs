@@ -12,10 +12,12 @@ use super::{Candidate, Content};
 use crate::output::terminal::print_to_stderr;
 
 const ELF_MAGIC: &[u8; 4] = b"\x7fELF";
-/// The ELF type `ET_REL`, which supplementary files have. Such a file has no addresses that can appear in a profile.
+/// The ELF type `ET_REL`. The supplementary debug files that the tool `dwz` writes have this type. Such a file has no addresses that can
+/// appear in a profile.
 const RELOCATABLE: u8 = 1;
 
-/// Classifies each file for the upload. If the files come from a folder, those that are not ELF files are ignored.
+/// Reads the header of each file to tell binaries from supplementary debug files. If the files come from a folder, those that are not ELF
+/// files are ignored.
 pub(super) fn find(files: &[PathBuf], is_folder: bool) -> Vec<Candidate> {
     let to_candidate = |file: &PathBuf| {
         let mut header = [0; 18];

@@ -14,7 +14,7 @@ use super::{Candidate, Content};
 /// The start of the JavaScript comment that names a script's source map, after `//#` or `//@`.
 const MAP_COMMENT: &str = "sourceMappingURL=";
 
-/// Classifies the source maps among `files`, and the scripts that refer to one. Script names are relative to `root`.
+/// Finds the source maps to upload among `files`, and pairs each with the name of its script. Script names are relative to `root`.
 pub(super) fn find(root: &Path, files: &[PathBuf]) -> Vec<Candidate> {
     let name_of = |file: &Path| file.strip_prefix(root).unwrap_or(file).to_string_lossy().replace('\\', "/");
     let mut by_script = BTreeMap::new();
@@ -60,7 +60,7 @@ pub(super) fn read(file: &Path) -> anyhow::Result<Vec<u8>> {
     }
     let text = String::from_utf8_lossy(&bytes);
     let url = find_map_url(&text).context("the script changed during the upload and no longer has a source map")?;
-    let (head, data) = url.split_once(',').context("the inline source map has no data")?;
+    let (head, data) = url.split_once(',').context("the inline source map has no data: its data URL lacks a comma")?;
     let data: Vec<u8> = percent_decode_str(data).collect();
     if !head.to_ascii_lowercase().ends_with(";base64") {
         return Ok(data);

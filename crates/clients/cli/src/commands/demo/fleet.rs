@@ -4,7 +4,7 @@
 /// A type of request that a demo service handles, as `(endpoint, handler, calls)`. `calls` lists the functions that the handler calls, each
 /// with the CPU cores that it uses per pod. The costs of all these calls rise and fall together.
 pub(super) type Task = (&'static str, &'static str, &'static [(&'static str, Callee, f64)]);
-/// The call stacks that run inside a library function of the demo. Each comes with its share of that function's cost.
+/// What a library function in the demo calls: a list of call stacks, each with its share of that function's cost.
 pub(super) type Callee = &'static [(&'static str, f64)];
 
 #[derive(Debug)]

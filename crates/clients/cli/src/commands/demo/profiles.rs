@@ -185,8 +185,8 @@ impl Generator {
                     let samples = cores * fault(call) * load * (length_ms * 1_000_000 / SAMPLE_NS) as f64;
                     (samples + 1.7 * samples.sqrt() * noise((stack, &pod, age_ms))) as i64 * SAMPLE_NS
                 }));
-                // Append the CPU time of the garbage collector. In the profile template, its stack comes after the stacks of the request
-                // handlers.
+                // Append the CPU time of the garbage collector as the next sample value. The values must be in the order of the template's
+                // stacks, where the garbage collector follows the request handlers.
                 values.push(values[0] / SAMPLE_NS / 7 * SAMPLE_NS);
                 if service.name == "checkout" {
                     values.extend((number == 1 && age_ms == -SLOW_AGO_MS).then_some(SLOW_NS));

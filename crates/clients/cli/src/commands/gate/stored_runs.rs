@@ -131,8 +131,8 @@ impl<'a> StoredRuns<'a> {
             }
         }
 
-        // Make the stack filter treat the benchmarked modules as the user's own code and not as libraries. The user's filter is appended
-        // last, so that it takes precedence.
+        // Tell the stack filter that the benchmarked modules are the user's own code (`as_own`), so that it does not treat them as
+        // libraries. The user's filter is appended last, so that it takes precedence.
         let mut terms = Vec::from_iter(
             list_benchmarked_module_patterns(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
         );

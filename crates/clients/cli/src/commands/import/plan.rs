@@ -8,7 +8,7 @@ use flamelake_api::types::v1::Labels;
 /// The label that holds a series' profile type.
 const PROFILE_TYPE: &str = "__profile_type__";
 
-/// The unit of an import: one series with one profile type.
+/// One series of one profile type on the source server. An import copies such series and records its progress for each.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Unit {
     /// The full ID of the profile type, such as `process_cpu:cpu:nanoseconds:cpu:nanoseconds`.
@@ -82,8 +82,8 @@ impl Unit {
         self.labels.get("service_name").map_or("", String::as_str)
     }
 
-    /// Returns a copy of this series without the labels in `names`. Pass the names of the labels that are set on single samples, and the
-    /// copy selects all series of the same process.
+    /// Returns a copy of this series without the labels in `names`. For example, removing all sample labels (those set on single samples)
+    /// gives a selector for the whole process.
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let mut process = self.clone();
         process.labels.retain(|name, _| !names.contains(name));

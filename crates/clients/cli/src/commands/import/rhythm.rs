@@ -1,5 +1,5 @@
-//! Reconstructs processes and profile durations from the times and IDs of pushes, because Pyroscope's API reports
-//! neither directly.
+//! Works out which series belong to one process, and how long each profile lasted. Pyroscope's API reports neither, so both are inferred
+//! from the timestamps and IDs of the pushed profiles.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -37,8 +37,10 @@ pub(super) fn step_of(time_ms: i64, step_ms: i64) -> i64 {
     time_ms + (-time_ms).rem_euclid(step_ms)
 }
 
-/// Returns the names of the labels that were set on single samples and not on a whole process. The source server splits one push into
-/// several series by these labels. So they are found by comparing the series that contain the same push.
+/// Returns the names of the labels that were set on single samples and not on a whole process.
+///
+/// The source server splits one pushed profile into several series by these labels. So if two series contain the same profile (same
+/// timestamp and ID), the labels in which they differ are sample labels.
 pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arrival])>) -> BTreeSet<String> {
     let mut first_of = HashMap::new();
     let mut names = BTreeSet::new();

@@ -23,8 +23,8 @@ use super::rhythm::{Arrival, StepPushes};
 pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
 /// Maximum time range of a request that lists individual pushes. This limits the size of the response.
 const ARRIVALS_RANGE_MS: i64 = 6 * 3600 * 1000;
-/// The time resolution of the queries that list individual pushes, and so the precision of push times. 250 ms is chosen because it divides
-/// every `--step`, and because 0.25 seconds is exact in floating point.
+/// The step of the queries that list individual pushes, which is also the precision of their timestamps. 250 ms is chosen because it
+/// divides every `--step`, and because 0.25 seconds is exact in floating point.
 const TICK_MS: i64 = 250;
 
 /// A server that supports the Pyroscope API.
@@ -60,7 +60,8 @@ impl Source {
         Ok(sets)
     }
 
-    /// Returns the pushes of a series in `(start, last]`. Both ends must be whole seconds.
+    /// Returns the pushes of a series that are later than `start` and not later than `last`. Both times are Unix milliseconds and must fall
+    /// on whole seconds.
     pub(super) async fn arrivals(&self, unit: &Unit, [mut start, last]: [i64; 2]) -> anyhow::Result<Vec<Arrival>> {
         let mut arrivals = Vec::new();
         while start < last {
@@ -118,8 +119,8 @@ impl Source {
         let before = std::iter::once(&None).chain(&report.series);
         let steps = report.timestamps.iter().zip(report.series.iter().zip(before));
         let idle = steps.filter(|(_, (value, before))| value.is_some() && (**value == Some(0.0) || value != before));
-        // Each interval of the report overlaps two time steps of the import, so return both. For example, the interval from 60 s to 120 s
-        // includes the instant 60 s, which the import counts in the preceding step.
+        // The report's intervals include their start, but the import's time steps include their end. So each interval overlaps two steps:
+        // return both. For example, the interval from 60 s to 120 s overlaps the steps that end at 60 s and at 120 s.
         Ok(idle.flat_map(|(start, _)| [*start, start + step_ms]).collect())
     }
 
@@ -159,7 +160,7 @@ pub(super) async fn has_step(server: &Client, unit: &Unit, at: i64, step_ms: i64
     Ok(points.iter().any(|point| point.timestamp == at))
 }
 
-/// Returns the total duration, in seconds, of the profiles from which the cost `reading` was computed. Returns 0 if the profiles state no
+/// Returns the total duration, in seconds, of the profiles that the server aggregated into `reading`. Returns 0 if the profiles state no
 /// duration.
 fn seconds(reading: &AggregatedProfileValue, kind: &ProfileType) -> f64 {
     match reading.measure {

@@ -99,8 +99,8 @@ impl Counters {
     }
 }
 
-/// Whether a heap profile is the difference between two profiles. Only such a profile can have a stack with memory in use but no
-/// allocations.
+/// Whether a heap profile is evidently the difference between two profiles. The sign is a stack with memory in use but no allocations,
+/// which is impossible in an ordinary heap profile.
 pub(crate) fn is_difference(profile: &Profile) -> bool {
     profile.sample.iter().any(|sample| matches!(sample.value[..], [0, 0, _, held] if held > 0))
 }
@@ -115,7 +115,7 @@ fn keep_columns(profile: &Profile, columns: std::ops::Range<usize>) -> Profile {
     let mut kept = Profile { default_sample_type: 0, ..profile.clone() };
     kept.sample_type = kept.sample_type[columns.clone()].to_vec();
     for sample in &mut kept.sample {
-        // A sample with too few values stays malformed, so that the server refuses it as usual.
+        // If a sample has too few values, leave it with an empty list. It is then still malformed, and the server rejects it as usual.
         sample.value = sample.value.get(columns.clone()).unwrap_or_default().to_vec();
     }
     kept

@@ -64,7 +64,7 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
 
 /// For each file, returns the index of the previous file of the same process, if there is one. `files` must be in order of time.
 fn find_predecessors(files: impl Iterator<Item = Counters>) -> Vec<Option<usize>> {
-    // The latest file of each process, the most recent one last.
+    // For each process seen so far, the index and the counters of its latest file. The process that was seen most recently comes last.
     let mut latest: Vec<(usize, Counters)> = Vec::new();
     let found = files.enumerate().map(|(at, counters)| {
         let process = latest.iter().rposition(|(_, earlier)| counters.continues(earlier));
@@ -85,8 +85,10 @@ fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
     if previous.iter().all(Option::is_none) {
         return Treatment::Whole;
     }
-    // This file comes from a new process. If the process of the preceding file has no later files, assume that it restarted. Otherwise the
-    // two ran side by side. The new process then has an unknown start time, so this file only serves as a baseline.
+    // This file is the first of a new process. There are two cases:
+    // - The preceding file is the last of its process: assume that the new process is a restart of that one.
+    // - Otherwise, the two processes ran side by side, and the new one's start time is unknown. This file then only serves as the baseline
+    //   to subtract from the next.
     let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
     before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
 }

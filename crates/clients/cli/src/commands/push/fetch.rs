@@ -29,7 +29,8 @@ pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(P
     let body = endpoint.fetch(&path, seconds, true).await.map_err(|error| anyhow!("{shown}: {error}"))?;
     if push.label(label_name::SERVICE_NAME).is_none() {
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-        // Only a pprof endpoint can report the program's name. Any other URL is a plain file on a web server.
+        // If the URL is under a `pprof` path, ask the program for its name. Otherwise the URL is taken to be a plain file on a web server,
+        // so use the host and port as the service name.
         let name = if folder.ends_with("pprof") { endpoint.program_name(folder).await } else { endpoint.instance() };
         push.labels.push((label_name::SERVICE_NAME.to_owned(), name));
     }

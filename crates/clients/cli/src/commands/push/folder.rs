@@ -184,7 +184,8 @@ fn strip_kind_and_time<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'
     match kind_of_word(word) {
         Some(found) => *kind = kind.or(Some(found).filter(|found| !found.is_empty())),
         None if is_time(word) => {}
-        // Also strip the end of a jemalloc dump's name, such as `i7` in `PID.7.i7`. The letter says what triggered the dump.
+        // Also strip the end of a jemalloc dump's name, such as `i7` in `PID.7.i7`. Its first letter (`i`, `m`, `u` or `f`) says what
+        // triggered the dump.
         None if word.strip_prefix(['i', 'm', 'u', 'f']).is_some_and(is_time)
             && rest.rsplit_once('.').is_some_and(|it| is_time(it.1)) => {}
         None => return stem,

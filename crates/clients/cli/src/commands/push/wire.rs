@@ -17,8 +17,8 @@ use url::form_urlencoded::Serializer;
 
 use super::Push;
 
-/// Files larger than this are sent compressed. A server closes the connection on a body that is far over its limit, and
-/// the user would not see its error message.
+/// Files larger than this are sent compressed, to keep the request small. If a request is far over the server's size limit, the server
+/// closes the connection, and the user never sees the error message.
 const PLAIN_BYTES_MAX: usize = 8 << 20;
 const OTLP_PATH: &str = "v1development/profiles";
 
@@ -97,8 +97,9 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
         matches!(format, ProfileFileFormat::Speedscope | ProfileFileFormat::Pstats | ProfileFileFormat::Callgrind)
             && kind.is_none()
             && ends_in_kind();
-    // The application name in the `name` parameter allows fewer characters than a label value. If the service name cannot be used there,
-    // send the placeholder `push`. The label `service_name` still names the service.
+    // The `name` parameter of `/ingest` starts with an application name, normally the service name. If the service name has characters that
+    // are not allowed there, or would be misread, send the placeholder `push` instead. The label `service_name` still carries the real
+    // name.
     let is_name = service.chars().all(is_app) && !is_misleading;
     let mut name = if is_name { service.to_owned() } else { "push".to_owned() };
     if let Some(kind) = kind {
@@ -144,7 +145,7 @@ pub(super) fn kind(push: &Push, format: ProfileFileFormat) -> anyhow::Result<Opt
     if let Some(unknown) = kind.filter(|kind| !is_profile_type_suffix(kind)) {
         bail!(
             "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
-             another kind of docs/ingest.md",
+             another kind listed in docs/ingest.md",
             format.name()
         );
     }

@@ -23,8 +23,10 @@ use crate::hints::{explain_empty, show_warnings};
 use crate::output::terminal::{Screen, print_bytes, print_to_stderr, print_to_stdout};
 use crate::time::show_range;
 
-/// Padding for output to a pipe. `go tool pprof` first reads eight bytes to check for a perf file, and on a pipe those bytes are then lost.
-/// The padding encodes `default_sample_type = 0`, so other readers accept it, and the profile's own field overrides it.
+/// Eight bytes that are written before a profile that goes to a pipe. `go tool pprof` reads eight bytes to check for a perf file, and
+/// cannot rewind a pipe, so it loses them.
+///
+/// For other readers, the padding is harmless protobuf: it encodes `default_sample_type = 0`, which the profile's own field overrides.
 const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
@@ -121,8 +123,8 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
     }
 }
 
-/// Scales all sample values so that they add up to `average`. The sum of snapshots such as memory in use would be
-/// meaningless.
+/// Scales all sample values so that they add up to `average`. This corrects a merged profile of snapshots: ten snapshots of 1 GiB in use
+/// should show 1 GiB, not 10 GiB.
 fn scale_to(mut profile: Profile, average: f64) -> Bytes {
     let sum: f64 = profile.sample.iter().flat_map(|sample| &sample.value).map(|value| *value as f64).sum();
     let values = profile.sample.iter_mut().flat_map(|sample| &mut sample.value);

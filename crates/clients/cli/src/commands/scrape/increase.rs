@@ -13,7 +13,7 @@ use crate::commands::push::counters::{Counters, cumulative_types, states};
 #[derive(Debug, Default)]
 pub(super) struct History(Option<(Counters, i64)>);
 
-/// The profiles to push, and whether the process has restarted.
+/// The result of processing one scraped profile: the profiles to push, and whether the profiled program has restarted.
 #[derive(Debug, Default)]
 pub(super) struct Step {
     pub(super) profiles: Vec<Profile>,

@@ -1,4 +1,5 @@
-//! The profiles of `net/http/pprof`, with the names under which Grafana Alloy stores them.
+//! The kinds of profile that Go's `net/http/pprof` serves, such as CPU and heap. They are stored under the same names as Grafana Alloy
+//! uses.
 
 use clap::ValueEnum;
 

@@ -172,8 +172,8 @@ impl State {
         if let Some((_, outcome)) = denied {
             anyhow::bail!(describe(outcome));
         }
-        // The server counts as unavailable only if every profile of the batch failed. A proxy may reject a single large
-        // profile.
+        // Treat the server as unavailable only if every push of the batch failed. One failure is not enough, because a proxy may reject a
+        // single large profile while the server works.
         let is_unavailable = sent.iter().all(|(_, outcome)| code(outcome) == "unavailable" || is_denied(outcome));
         match (std::mem::replace(&mut self.is_unavailable, is_unavailable), sent.first()) {
             (false, Some((_, outcome))) if is_unavailable => {

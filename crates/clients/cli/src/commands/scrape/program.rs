@@ -173,8 +173,8 @@ impl<'a> Program<'a> {
         let address = self.endpoint.show("");
         let mut problems = self.problems.borrow_mut();
         match problem {
-            // Print that the program is unreachable only once. `is_down` is not enough for that, because a successful fetch of any other
-            // kind of profile resets it. So also check the previous error of this kind.
+            // Print "unreachable" only once per outage. Each kind of profile (CPU, heap, …) is fetched separately, and a successful fetch
+            // of any kind clears `is_down`. So also stay silent if the previous fetch of this kind already failed to reach the program.
             Some(problem @ FetchError::Down(_)) => {
                 self.down_ns.set(self.schedule.clock.unix_nanos());
                 let before = problems.insert(kind.display_name(), problem.clone());

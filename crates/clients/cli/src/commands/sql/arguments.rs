@@ -89,7 +89,7 @@ fn output(text: &str) -> anyhow::Result<CliOutputFormat> {
         "table" => Ok(CliOutputFormat::Table),
         "json" => Ok(CliOutputFormat::Json),
         "csv" => Ok(CliOutputFormat::Csv),
-        other => bail!("--output is {other:?}: use table, json or csv"),
+        other => bail!("--output is {other:?}, which is not supported: use table, json or csv"),
     }
 }
 

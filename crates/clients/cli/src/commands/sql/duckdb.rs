@@ -18,7 +18,8 @@ use crate::exit::ErrorWithExitCode;
 use crate::output::rows::CliOutputFormat;
 use crate::state_folder::user_state_folder;
 
-/// The oldest major version that reads integers in the BYTE_STREAM_SPLIT encoding, which blocks use.
+/// The oldest supported major version of DuckDB. Older ones cannot read integers in the BYTE_STREAM_SPLIT encoding, which Flamelake's
+/// Parquet files use.
 const MAJOR_VERSION_MIN: u32 = 2;
 const SIGPIPE: i32 = 13;
 /// The source of a Python program that drives DuckDB. It runs the SQL script that defines the views, and then the user's statement or an
