@@ -15,7 +15,8 @@ use crate::check::CheckedHeatmap;
 
 /// The number of rows in a heatmap.
 const ROWS: usize = 20;
-/// The maximum number of slots in one response. Each slot holds 20 counts and 20 lower bounds.
+/// The maximum number of heatmap columns (time slots) in one response, over all series. Each column holds a count and a lower bound for
+/// each of its 20 rows.
 const SLOTS_MAX: usize = 200_000;
 
 /// Returns the series ordered by their labels. If there are more than `limit`, it returns those with the most dots.
@@ -121,7 +122,7 @@ fn right_edge(dot: &HeatmapDot, query: &HeatmapQuery) -> TimestampMs {
     let start_ms = i128::from(query.selection.range.start().0);
     let step = i128::from(query.step_ms.max(1));
     let after_start = i128::from(dot.key.time.to_ms().0) - start_ms;
-    // Round up to the end of the time slot, because the slot with the timestamp `t` covers `(t - step, t]`.
+    // Round the time up to the end of its slot. With a step of 10 s, a dot 13 s after the start belongs to the slot that ends at 20 s.
     let slot = if after_start <= 0 { 0 } else { (after_start - 1) / step + 1 };
     TimestampMs(i64::try_from(start_ms + slot * i128::from(query.step_ms)).unwrap_or(i64::MAX))
 }

@@ -19,7 +19,7 @@ use crate::range_cut::format_time;
 const NAMES_MAX: usize = 4;
 const NAME_CHARS_MAX: usize = 64;
 
-/// The blocks of hourly sums of a request's tenants.
+/// The blocks in which old profiles of a request's tenants are stored as one sum per hour instead of individually.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HourlySums(Vec<Arc<BlockMeta>>);
 

@@ -260,7 +260,8 @@ async fn render_diff(
     let left = TypedSelector::parse("leftQuery", params.get("leftQuery"))?;
     let right = TypedSelector::parse("rightQuery", params.get("rightQuery"))?;
     if left.profile_type != right.profile_type {
-        return Err(StatusError::invalid_argument("profile types must match").into());
+        let message = "profile types must match: use the same type in leftQuery and rightQuery";
+        return Err(StatusError::invalid_argument(message).into());
     }
     let now = querier.now().0;
     let left_input = stacktraces(&left, params.range(["leftFrom", "leftUntil"], HOUR_MS, now)?, &params);
@@ -279,7 +280,7 @@ async fn label_values(
     let params = Params::new(query);
     let querier = &routes.querier;
     let name = match params.get("label") {
-        "" => return Err(StatusError::invalid_argument("label parameter is required").into()),
+        "" => return Err(StatusError::invalid_argument("label parameter is required: set label=NAME").into()),
         label_name::NAME => label_name::PROFILE_TYPE.to_owned(),
         name => name.to_owned(),
     };

@@ -11,7 +11,8 @@ pub(crate) fn is_legacy_name(name: &str) -> bool {
         && bytes.all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
-/// Returns the sorted names that the client supports.
+/// Returns the label names in sorted order. Unless `utf8` says that the client supports UTF-8 names, only those that match
+/// `[a-zA-Z_][a-zA-Z0-9_]*` are kept.
 pub(crate) fn names_for_client(names: BTreeSet<String>, utf8: bool) -> Vec<String> {
     names.into_iter().filter(|name| utf8 || is_legacy_name(name)).collect()
 }
@@ -30,7 +31,7 @@ fn without_utf8(labels: &Labels) -> Labels {
     Labels::from_pairs(legacy.map(|label| (&label.name, &label.value)))
 }
 
-/// Parses profile type ids in their bytewise order. Invalid ids are skipped.
+/// Parses profile type ids and skips the invalid ones. The result is sorted bytewise by id.
 pub(crate) fn profile_types(ids: &BTreeSet<String>) -> Vec<ProfileType> {
     ids.iter().filter_map(|id| ProfileType::parse(id).ok()).collect()
 }

@@ -47,7 +47,8 @@ impl QueryLimits {
 
     /// Extracts the query limits of one tenant.
     pub(crate) fn from_limits(limits: &Limits) -> Self {
-        // Expired data may or may not have been deleted yet, and answers must not depend on that.
+        // Never read further back than the retention. Expired data is deleted only after a delay, and answers must not depend on whether
+        // that has happened.
         let lookback = least(limits.max_query_lookback, limits.longest_retention_period());
         // Disable `max_query_length` if it is at least as long as the look-back period. A longer range only adds time that is too old to
         // read or is in the future, so there is no reason to reject it.
@@ -65,8 +66,8 @@ impl QueryLimits {
         }
     }
 
-    /// Returns the limits for a query that needs single profiles. Such a query cannot look back beyond the age at which profiles become
-    /// hourly sums.
+    /// Returns the limits for a query that needs individual profiles. Old profiles are replaced by one sum per hour, so such a query cannot
+    /// look back beyond the age at which that happens.
     pub(crate) fn for_single_profiles(&self) -> Self {
         let [lookback, retention] = [self.lookback, self.retention].map(|age| least(age, self.hourly_after));
         Self { lookback, retention, hourly_after: Duration::ZERO, ..self.clone() }

@@ -44,8 +44,8 @@ impl AllIngesters {
             });
         }
         let mut shared = request.clone();
-        // The query sets one size limit for all the complete call trees that ingesters send back. Divide that limit equally among the
-        // ingesters.
+        // Ingesters may send back complete call trees up to a total size in bytes that the query sets. Give each ingester an equal share of
+        // that size.
         shared.query.lower_complete_tree_limit(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
@@ -70,7 +70,7 @@ impl AllIngesters {
     }
 }
 
-/// Builds an empty partial answer that reports what is missing.
+/// Builds an empty result to stand in for data that could not be read. `note` tells the user which data is missing.
 pub(crate) fn excluded_answer(query: &PartialQuery, note: String) -> PartialResultWithStats {
     let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
     PartialResultWithStats { result: PartialResult::empty(query), stats }

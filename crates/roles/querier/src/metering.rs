@@ -13,7 +13,7 @@ use flamelake_runtime::clock::SharedClock;
 const OWN_METHODS: [&str; 2] = ["Findings", "RecordingRule"];
 
 tokio::task_local! {
-    /// The meter of the request that this task serves, and when the request began.
+    /// The usage meter of the request that this task serves, and the request's start time in Unix milliseconds.
     static CURRENT: (Arc<UsageMeter>, i64);
 }
 

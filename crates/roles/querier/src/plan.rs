@@ -235,8 +235,8 @@ impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
         let (from, to) = query.time_range_of_profiles_to_read();
         let selection = query.selection();
-        // A query for push times must also find profiles without samples. The catalog does not list their types, so do not filter blocks by
-        // type.
+        // A coverage query asks when each process pushed profiles, so it must also find profiles without samples. The catalog does not list
+        // the types of those profiles, so do not filter blocks by type.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
         let services = ServiceNamesInSelector::from_selector(&selection.selector);
         let work = Work::of(query);

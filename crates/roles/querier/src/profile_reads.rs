@@ -57,8 +57,8 @@ impl ProfileQueryRunner for Querier {
 }
 
 impl Querier {
-    /// Restricts a selection to single profiles. The search for findings compares processes and minutes, which hourly sums no longer
-    /// distinguish.
+    /// Makes a selection skip old data that is stored as one sum per hour. The search for regressions and leaks needs values per process
+    /// and per minute, which these sums do not have.
     async fn exclude_sums(&self, caller: &Caller, selection: &mut ProfileSelectionCriteria) -> Result<(), StatusError> {
         Box::pin(self.hourly_sums(caller, selection.range.start().0)).await?.exclude(selection);
         Ok(())

@@ -39,7 +39,7 @@ pub(crate) struct ReadingsInput {
     pub(crate) by: SelfOrTotal,
     /// The maximum number of groups, of functions and of packages.
     pub(crate) limit: usize,
-    /// The depth of callers and callees.
+    /// How many levels of callers and callees the report lists.
     pub(crate) depth: usize,
     pub(crate) max_nodes: i64,
 }
@@ -70,7 +70,7 @@ impl ReadingsInput {
     }
 }
 
-/// A validated request.
+/// A validated request for a report of `/api/v1/readings`.
 struct CheckedReadings<'a> {
     input: &'a ReadingsInput,
     /// The validated query. Its profile type is the placeholder [`ANY_TYPE`], because the real types are resolved later.

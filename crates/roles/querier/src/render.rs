@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use crate::error::QuerierError;
 
-/// Builds the diff of two exact trees, which are truncated together.
+/// Builds a diff flame graph from two complete call trees. `max_nodes` limits the combined graph, not each tree separately.
 pub(crate) fn diff(left: &Tree, right: &Tree, max_nodes: Option<usize>) -> Result<v1::FlameGraphDiff, StatusError> {
     Ok(FlameGraphDiff::new(left, right, max_nodes)?.into())
 }

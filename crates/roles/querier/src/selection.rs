@@ -43,11 +43,11 @@ pub(crate) enum Detail {
     Totals,
     /// The samples are read too, for example to rank functions.
     Samples,
-    /// Each process must be distinguishable, so processes are never pooled.
+    /// The caller needs the values of each process separately, so similar processes are never read as one sum.
     Processes,
 }
 
-/// Chooses the function of a stack that gets the stack's value as its self value.
+/// The rule for which function in a stack counts as the leaf, and so gets the stack's value as its self cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SelfValueOwner {
     /// The innermost function, whichever it is.
@@ -116,7 +116,7 @@ impl<'a> ResolvedSelection<'a> {
         loop {
             let readings = Box::pin(querier.read_coverage(caller, &input)).await?;
             let (weights, readings) = run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?;
-            // The answer may have added up similar processes instead of listing each one. If so, read again with separate processes in two
+            // To save work, the query may have summed similar processes instead of listing each one. If so, repeat it per process in two
             // cases:
             // - Processes have different weights, so their samples must be selected individually.
             // - The value is a gauge, such as memory in use, which must be averaged per process.
@@ -142,7 +142,8 @@ impl<'a> ResolvedSelection<'a> {
         }
     }
 
-    /// Gives all profiles of the stored types the weight 1.
+    /// Builds a selection in which every profile has the weight 1, so that queries return plain sums. `selections` has one entry per stored
+    /// profile type.
     pub(crate) fn unweighted(
         querier: &'a Querier,
         caller: &'a Caller,

@@ -13,8 +13,8 @@ use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{Labels, LabelsBuilder, TenantId};
 
-/// The rules that override which functions count as own code, by tenant and then by service name. Two tenants can have services of the same
-/// name.
+/// The rules with which tenants declare functions to be their own code or libraries. They are keyed by tenant and then by service name,
+/// because two tenants can have services of the same name.
 pub(crate) type CorrectionsByTenant = BTreeMap<TenantId, BTreeMap<String, StackFilter>>;
 
 /// The part of a request that is sent for one of its tenants, without the matchers on `__tenant_id__`.

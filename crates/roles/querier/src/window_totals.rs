@@ -35,8 +35,8 @@ impl TimeWindowTotalsReader for Querier {
     }
 }
 
-/// These methods compute the value of a recording rule in one time window. They query a time series whose step is the length of the window,
-/// which returns two points. The first belongs to the previous window, so only the second is used.
+/// These methods compute the value of a recording rule in one time window. They query a time series with the window's length as its step,
+/// and so get a point at each end of the window. Each point covers the time before it, so only the second is used.
 impl Querier {
     async fn totals(
         &self,

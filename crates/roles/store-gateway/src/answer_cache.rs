@@ -28,8 +28,8 @@ use crate::error::StoreGatewayError;
 /// SUM_SHARE` of it.
 const ANSWER_SHARE: u64 = 8;
 const SUM_SHARE: u64 = 2;
-/// Building the cached sum of a service's samples may use this many times the memory that the finished sum is allowed. The temporary lookup
-/// tables take as much memory as the sum itself.
+/// While a service's samples are being summed by stack for the cache, the memory limit is this multiple of the limit for the finished sum.
+/// The extra memory is for temporary lookup tables, which are as large as the sum itself.
 const BUILDING_FACTOR: usize = 2;
 /// The minimum number of blocks whose call trees are worth merging into one cached tree. Blocks share most of their call paths, so the
 /// merged tree is much smaller than the separate ones together.
@@ -236,8 +236,9 @@ pub(crate) fn cache_block_outline(cache: &QueryCacheHandle, block: &BlockMeta) {
     }
 }
 
-/// Splits off the cacheable parts of a query: one for the blocks of at least `LASTING_LEVEL`, and one for the newer blocks. They are
-/// separate, so that a new block does not invalidate the answer for the compacted days. `blocks` must be in ascending order.
+/// Splits off up to two subqueries whose answers can be cached: one for compacted blocks (level `LASTING_LEVEL` or higher), and one for
+/// newer blocks. They are separate so that a new block does not invalidate the cached answer for the compacted ones. `blocks` must be in
+/// ascending order.
 pub(crate) async fn choose_subqueries(
     cache: &QueryCacheHandle,
     names: &SymbolTablesSeenByQuery,
@@ -251,9 +252,9 @@ pub(crate) async fn choose_subqueries(
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
-    // Normally only blocks that are entirely within the range are cached. If the range consists of whole minutes and contains no whole
-    // compacted block, also cache the answer from the compacted blocks that overlap it. Comparisons cut a day into such ranges, and the
-    // next comparison queries the same ones.
+    // Normally only blocks that are entirely within the range are cached. The exception is a range of whole minutes that contains no whole
+    // compacted block: there, cache the answer from the overlapping compacted blocks too. Comparisons split a day into such ranges, and
+    // later comparisons query the same ranges again.
     let is_round = (from.0 % MINUTE_MS, to.0 % MINUTE_MS) == (0, MINUTE_MS - 1);
     if !is_round || lasting.iter().any(is_whole) {
         lasting.retain(is_whole);

@@ -84,7 +84,7 @@ struct Shares {
 }
 
 impl Shares {
-    /// `series` must be grouped by service name.
+    /// Indexes the total costs and the function costs in `series` by service. `series` must be grouped by service name.
     fn of(grid: Grid, series: FunctionSeriesResult) -> Self {
         let service = |group: Vec<Option<String>>| group.into_iter().next().flatten().unwrap_or_default();
         let mut functions: HashMap<String, HashMap<String, Vec<FunctionPoint>>> = HashMap::new();

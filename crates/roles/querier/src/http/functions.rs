@@ -21,7 +21,7 @@ use crate::functions::{Grid, TopFunctions};
 
 /// The approximate number of points if the request gives no step.
 const POINTS: i64 = 150;
-/// The default number of functions, followed by the maximum.
+/// The default number of functions in a response. A request may ask for up to `LIMIT_MAX`.
 const LIMIT: usize = 10;
 const LIMIT_MAX: usize = 500;
 

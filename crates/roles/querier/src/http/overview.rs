@@ -1,4 +1,4 @@
-//! The routes of the overview of a service, of traces, and of the reason for an empty result.
+//! The HTTP routes that return the overview of a service, find the samples of a trace, and explain why a query found nothing.
 
 use std::sync::Arc;
 

@@ -19,10 +19,10 @@ use super::{GROUP_BY_MAX, Params, Routes, json, parse_range};
 use crate::check::FunctionSeriesInput;
 use crate::readings::ReadingsInput;
 
-/// The default number of rows in each table, followed by the maximum.
+/// The default number of rows in each table of a report. A request may ask for up to `LIMIT_MAX`.
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 100_000;
-/// The maximum size of a form.
+/// The maximum size of a request body with URL-encoded parameters.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 pub(super) async fn readings(

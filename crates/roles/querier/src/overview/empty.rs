@@ -20,7 +20,7 @@ use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, w
 use crate::Querier;
 use crate::service::Caller;
 
-/// The maximum number of other kinds of measurement, or of parts of a trace, that are suggested.
+/// The maximum number of alternative queries to suggest for an empty result, such as queries for other kinds of measurement.
 const OFFERS_MAX: usize = 4;
 
 fn id_of(matcher: &Matcher) -> Option<TraceOrSpanId> {

@@ -21,8 +21,8 @@ use crate::merge::run_blocking;
 const LISTS_CONCURRENT: usize = 16;
 
 impl Plan {
-    /// Reads the lists of partitions of those blocks for which the catalog has only a summary, if the query needs them. Refuses the plan if
-    /// it covers more rows than `samples_max`; 0 = no limit.
+    /// Finishes planning for blocks whose per-service details are not in the catalog, by reading these details if the query needs them.
+    /// Fails if the query covers more than `samples_max` rows; 0 = no limit.
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();

@@ -17,7 +17,7 @@ const EXPORTED: &str = "exported_";
 /// A metric that PromQL queries can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Metric {
-    /// The total of each profile.
+    /// `flamelake_profile_value`: the sum of all samples in each profile.
     Profile,
     /// The cost of a function, including its callees.
     Function,
@@ -76,8 +76,8 @@ impl Metric {
         }
     }
 
-    /// Whether the stored label `name` has a name that PromQL already uses for another label. For example, PromQL shows a stored label
-    /// `profile_type` as `exported_profile_type`. So this returns true for a label that is stored as `exported_profile_type`.
+    /// Whether a stored label's name collides with the name that PromQL gives to another stored label. For example, this is true for
+    /// `exported_profile_type`, because PromQL shows the stored label `profile_type` under that name.
     fn is_shadowed(self, name: &str) -> bool {
         match name.strip_prefix(EXPORTED) {
             Some(PROFILE_TYPE) => true,

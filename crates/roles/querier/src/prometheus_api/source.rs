@@ -26,7 +26,7 @@ use crate::limits::QueryLimits;
 use crate::range_cut::RangeCut;
 use crate::service::Caller;
 
-/// The maximum number of labels that distinguish the series of one selector.
+/// The maximum number of different label names among the series that one selector loads.
 const LABELS_MAX: usize = 256;
 
 /// The stored profiles of one caller's tenants, as a source of PromQL series.
@@ -161,8 +161,8 @@ impl<'a> ProfileSource<'a> {
         Ok(series.filter(|series| !series.points.is_empty()).collect())
     }
 
-    /// Returns the caller's limits for reading single profiles. PromQL does not read hourly sums, because its windows are mostly shorter
-    /// than an hour.
+    /// Returns the caller's limits, with the look-back ending where old profiles are replaced by one sum per hour. PromQL does not read
+    /// these sums, because its windows are mostly shorter than an hour.
     fn limits(&self) -> QueryLimits {
         self.querier.limits(self.caller).for_single_profiles()
     }

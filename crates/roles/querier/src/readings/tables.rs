@@ -25,9 +25,10 @@ use crate::selection::ResolvedSelection;
 
 /// The maximum number of function names to send in one query. Above this number, it is cheaper to query all functions.
 const NAMES_MAX: usize = 10_000;
-/// The target size of one query's answer when counting the services that run each function. It is measured in functions times services.
+/// The target number of (function, service) pairs in one query's answer, when counting the services that run each function. For example,
+/// with 1,000 functions, each query covers 100 services.
 const PAIRS_PER_QUERY: usize = 100_000;
-/// The smallest and the largest number of services in one query.
+/// The minimum and maximum batch size, in services per query, when counting the services that run each function.
 const SERVICES_PER_QUERY: [usize; 2] = [8, 256];
 
 /// The estimated memory, in bytes, of one function in one service, including its name and its value.
@@ -271,7 +272,8 @@ impl<'a> TableReader<'a> {
 /// Whether a matcher selects particular spans or traces, as the parameters `spanId` and `traceId` do.
 fn names_spans(matcher: &Matcher) -> bool {
     let is_positive = matches!(matcher.op(), MatchOp::Equal | MatchOp::Matches) && !matcher.matches_value("");
-    // A trace id and a profile id have the same number of digits, so only the label name distinguishes them.
+    // A matcher on a profile id does not select spans. Profile ids look like trace ids, so a value counts as a profile id only if the label
+    // is not `trace_id`.
     let is_of_profile = matcher.name() != "trace_id" && ProfileId::parse(matcher.value()).is_some();
     is_positive && SampleIdMatcher::new(matcher).is_some() && !is_of_profile
 }

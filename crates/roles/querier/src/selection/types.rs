@@ -192,8 +192,9 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // The label `ESTIMATED_STACKS` is not in the catalog, so asking for it forces the query to read series. Ask for it only if there is
-        // a selector. Without a selector, the catalog alone can then answer the query.
+        // The label `ESTIMATED_STACKS` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
+        // asking for it forces the query to read series. Omit it if there is no selector, because the catalog alone can then answer the
+        // query.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED_STACKS.to_owned()));
         let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
@@ -244,7 +245,8 @@ pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
     parsed.map_err(|error| StatusError::from_error_with_code(&error))
 }
 
-/// Builds the notes for a range that was [shortened](Querier::range_cut), and for data that could not be read.
+/// Builds the notes that warn the user about missing data. `cut` is the notice that the query's range was [shortened](Querier::range_cut),
+/// and `excluded` lists the data that could not be read.
 pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Vec<QueryResultCaveat> {
     let cut = cut.map(|cut| QueryResultCaveat::new("range_cut", cut));
     let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", join_first_names(excluded));

@@ -105,7 +105,7 @@ impl Querier {
     ) -> Result<Vec<String>, StatusError> {
         let types::LabelValuesRequest { start, end, ref matchers, name, .. } = request;
         let named = || match name.is_empty() {
-            true => Err(StatusError::invalid_argument("name is required")),
+            true => Err(StatusError::invalid_argument("name is required: set it to the label whose values to list")),
             false => Ok(()),
         };
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, named)).await?;
@@ -167,7 +167,8 @@ impl Querier {
         .await
     }
 
-    /// Returns the diff of two exact trees, which are truncated together.
+    /// Returns a diff flame graph of the profiles selected by `left` and `right`. The node limit applies to the combined graph, not to each
+    /// call tree separately.
     pub(crate) async fn diff(
         &self,
         caller: &Caller,

@@ -1,4 +1,4 @@
-//! Answers with merged profiles: as pprof and as Graphviz text (docs/design/queries.md#exports-with-a-limit-on-nodes).
+//! Exports the merge of the selected profiles as pprof or as Graphviz text (docs/design/queries.md#exports-with-a-limit-on-nodes).
 
 use std::convert::identity;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::merge::run_blocking;
 use crate::render::{self, ProfileConsumer};
 
 impl Querier {
-    /// Returns a merged profile for tools that open files.
+    /// Returns the merge of the selected profiles, in the form that tools such as `go tool pprof` expect of a pprof file.
     pub(crate) async fn pprof(&self, caller: &Caller, input: &StacktracesInput) -> Result<pprof::Profile, StatusError> {
         let encoded = self.encoded_pprof(caller, input, ProfileConsumer::File).await?;
         run_blocking(move || render::decode_message(&encoded)).await?
@@ -107,8 +107,10 @@ impl Querier {
         run_blocking(move || cut(merged)).await?
     }
 
-    /// Returns the merged profile as encoded pprof, together with a reservation of the memory needed to truncate it. If `shown` is set,
-    /// only the call paths in it are fetched in full.
+    /// Returns the merged profile as encoded pprof, and reserves the memory needed to truncate it.
+    ///
+    /// `shown` lists the call paths that will remain after truncation. If it is set, ingesters and store-gateways may replace the other
+    /// stack frames with placeholders.
     async fn pprof_bytes(
         &self,
         caller: &Caller,

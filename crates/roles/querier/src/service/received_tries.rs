@@ -10,11 +10,13 @@ use flamelake_model::TenantId;
 use flamelake_model::top_k::{CachedCallTries, CallTreeSet, CallTrie};
 use parking_lot::Mutex;
 
-/// A least-recently-used cache of call tries, with a size limit in bytes. It stays empty if all roles run in one process.
+/// A least-recently-used cache of call tries (trees of call paths without values) received from other processes, with a size limit in
+/// bytes. It stays empty if all roles run in one process.
 #[derive(Debug)]
 pub(super) struct ReceivedTries {
     bytes_max: usize,
-    /// Each call trie with the tenants of the query that received it. The most recently used entry comes first.
+    /// The cached call tries (trees of call paths without values), most recently used first. Each is paired with the tenants of the query
+    /// that received it.
     entries: Mutex<VecDeque<(Vec<TenantId>, Arc<CallTrie>)>>,
 }
 
@@ -28,7 +30,8 @@ impl ReceivedTries {
         CachedCallTries::from_tries(entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)))
     }
 
-    /// Caches the call tries of an answer that came from other processes, and evicts entries that no longer fit.
+    /// Caches the call tries (trees of call paths without values) in `trees` that were received from other processes. Evicts entries that
+    /// no longer fit.
     pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &CallTreeSet) {
         let mut ids = HashSet::new();
         let received =

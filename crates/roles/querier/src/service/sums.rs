@@ -1,4 +1,4 @@
-//! Looks up in the catalogs for which hours a request's tenants have only one sum per hour instead of single profiles.
+//! Finds, from the tenants' catalogs, the hours whose individual profiles have been replaced by one sum per hour.
 
 use flamelake_model::{HOUR_MS, StatusError};
 

@@ -64,7 +64,8 @@ impl Querier {
     }
 }
 
-/// Two weighted sums per group: that of the samples whose stack contains the rule's function, and that of all samples.
+/// The data for a recording rule's average, keyed by the values of the rule's grouping labels. Index 0 is the weighted sum of the samples
+/// whose stack contains the rule's function. Index 1 is the weighted sum of all samples.
 type GroupSums = BTreeMap<GroupByValues, [f64; 2]>;
 
 fn add_sums(sums: &mut GroupSums, part: FunctionSeriesResult, factor: f64) -> usize {

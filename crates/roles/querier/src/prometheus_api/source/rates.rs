@@ -23,10 +23,11 @@ use super::{ProfileSource, selection_of};
 use crate::merge::run_blocking;
 use crate::prometheus_api::metrics::SelectedMetric;
 
-/// Up to this length of the query's range, each pushed profile is read individually. For longer ranges, profiles are summed per time
-/// bucket.
+/// If a `rate` query's time range is at most this long, each pushed profile is read individually. For longer ranges, profiles are summed
+/// per time bucket.
 const SINGLE_PUSHES_MS: i64 = 3 * HOUR_MS;
-/// The possible lengths of the cells in which values are read. The longer ones match the periods for which blocks have precomputed sums.
+/// The possible lengths of the time buckets (cells) in which values are summed for `rate`. The longer ones match the periods for which
+/// blocks have precomputed sums.
 const CELLS_MS: [i64; 10] = [
     SECOND_MS,
     5 * SECOND_MS,
@@ -39,9 +40,10 @@ const CELLS_MS: [i64; 10] = [
     6 * HOUR_MS,
     24 * HOUR_MS,
 ];
-/// The number of cells to aim for in each PromQL window, such as `[5m]`.
+/// The number of time buckets (cells) to aim for in each PromQL window, such as `[5m]`.
 const CELLS_PER_WINDOW: i64 = 12;
-/// If the range would have more cells than this, longer ones are used, up to the length of the PromQL window.
+/// The preferred maximum number of time buckets (cells) in the range of a `rate` query. Above it, longer buckets are used, but none longer
+/// than the PromQL window.
 const CELLS_MAX: i64 = 3000;
 /// PromQL's `increase` returns a warning if the profiler was measuring for less than this fraction of the time. The result then
 /// underestimates the real usage.
@@ -175,8 +177,8 @@ impl ProfileSource<'_> {
         let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
         let names = self.group_by(metric, load, &selection, known).await?;
         let sample_labels = pushes.sample_labels.names();
-        // Reading the push times has also returned the total of each process's profiles. That is enough unless the query needs functions or
-        // labels of single samples, so avoid a second read if possible.
+        // The query for when each process pushed profiles has also returned the totals of these profiles. Read samples only if the PromQL
+        // query needs more: the costs of functions, or labels of single samples.
         let has_totals =
             !metric.has_function() && names.iter().all(|(stored, _)| !sample_labels.contains(stored.as_str()));
         let keys = cohort_names(&pushes, &names, resolution.by_process || has_totals);
@@ -209,7 +211,8 @@ fn cell_end(time_ms: i64, cell_ms: i64) -> i64 {
 /// Returns the labels by which processes are grouped into cohorts, each with its name in storage and its name in PromQL. A cohort is a set
 /// of processes whose values are read as one sum.
 fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) -> Vec<(String, String)> {
-    // Always group by the service name, because the same label can identify a process in one service and vary between samples in another.
+    // Always group by the service name, because a label's role depends on the service. A label can be fixed per process in one service, and
+    // differ from sample to sample in another.
     let is_key = |name: &&str| {
         by_process || *name == label_name::SERVICE_NAME || wanted.iter().any(|(stored, _)| stored == name)
     };
@@ -224,13 +227,15 @@ fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) 
 /// Converts values that were read per time bucket into the amount in each PromQL window.
 #[derive(Debug)]
 struct Weighing {
-    /// The stored names of the labels that identify a cohort.
+    /// The labels by which processes are grouped, under their names in storage. Processes with equal values of these labels form a cohort,
+    /// whose profiles are read as one sum.
     keys: Vec<String>,
     /// The PromQL names of the labels that the result must have, except `function`.
     wanted: Vec<String>,
     /// The PromQL names of the labels that were read only to find out which processes sent a series. They are removed from the result.
     unwanted: Vec<String>,
-    /// If true, no samples were read. The values are then the totals of whole profiles, which were returned together with their push times.
+    /// If true, the values are the totals of whole profiles, and no samples were read. The query for when each process pushed profiles has
+    /// already returned these totals.
     has_totals: bool,
     cell_ms: i64,
     samples_max: usize,

@@ -20,7 +20,8 @@ use crate::merge::run_blocking;
 use crate::prometheus_api::metrics::{FUNCTION, SelectedMetric};
 
 impl ProfileSource<'_> {
-    /// Loads the series of one profile type that holds states, with zeros for the pushes from which a series is absent.
+    /// Loads the series of one gauge-like profile type, such as memory in use. A series gets a zero whenever its process pushed a profile
+    /// that has no sample for it.
     pub(super) async fn states(
         &self,
         selected: &SelectedMetric,
@@ -68,10 +69,12 @@ impl ProfileSource<'_> {
     }
 }
 
-/// The parameters for inserting zeros into gauge-like series, such as memory in use, at pushes that have no sample for the series.
+/// The parameters for inserting zeros into gauge-like series, such as memory in use. A series gets a zero whenever its process pushed a
+/// profile that has no sample for it.
 #[derive(Clone, Copy, Debug)]
 struct Filling {
-    /// Pushes up to this time, in Unix milliseconds, are too early for every window of the query.
+    /// The time, in Unix milliseconds, after which the query's first PromQL window begins. Profiles pushed at or before it are in no
+    /// window.
     after: i64,
     window_ms: i64,
     /// Whether the selector is inside a PromQL subquery. A subquery combines the results of many windows, so every push without a sample

@@ -9,16 +9,20 @@ use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory};
 use flamelake_model::label_name;
 use flamelake_promql::{EvaluationTimes, TimedValue};
 
-/// How long after its end a profile may arrive before its process counts as stopped.
+/// The time allowed for a profile to reach the server after it ends. If the next profile of a process takes longer, the process counts as
+/// stopped.
 const DELIVERY_MS: i64 = 15_000;
 /// A new process of a service counts as the replacement of an old one if it began after the old one's last profile ended. The two may
 /// overlap by up to this many milliseconds.
 const HANDOVER_MS: i64 = 1000;
-/// The tolerance for deciding whether profiles fill a PromQL window. With 50, they may miss 1/50 of the window, because push intervals vary
-/// a little.
+/// Profiles count as filling a PromQL window even if they fall short by `1 / JITTER_PARTS` of its length, such as 6 seconds of 5 minutes.
+/// This allows for small variations in the interval between pushes.
 const JITTER_PARTS: i64 = 50;
-/// The value of a time bucket is spread over the periods in which its processes pushed profiles. If there are more periods than this, their
-/// average is used instead, which bounds the computation.
+/// The maximum number of periods over which the value of one time bucket is spread, which bounds the computation. A period is a time in
+/// which one process pushed profiles without interruption.
+///
+/// Above this limit, the periods of each process are joined. If there are still too many, one period with their average start and length is
+/// used.
 const PORTIONS_MAX: usize = 16;
 /// The scale of the fixed-point integers in which amounts are added: 1.0 is stored as 2^40. Integer addition has no rounding errors, so the
 /// amount in a PromQL window does not depend on the other windows of the query.
@@ -43,7 +47,7 @@ struct Span {
 impl Span {
     fn of(period: &ConsecutivePushes) -> Self {
         let ConsecutivePushes { first_ms, last_ms, sum, .. } = *period;
-        // If the profiles have no duration, their value is not extrapolated. It is assigned to the time from the first push to the last.
+        // Profiles without a duration are not extrapolated over gaps. Their total is spread over the time from the first push to the last.
         let is_timed = period.represented_duration_ms() > 0;
         let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
         // Profile durations are whole nanoseconds. Rounding to nanoseconds removes the floating-point error of `weight`, so that a rate of
@@ -69,19 +73,21 @@ impl Span {
     }
 }
 
-/// Pairs each run of pushes with its share of the total value of all runs. If the total is 0, the shares are equal.
+/// Pairs each span (a period in which one process pushed profiles) with its share of the total value of all spans. If the total is 0, the
+/// shares are equal.
 fn shares(spans: &[Span]) -> impl Iterator<Item = (&Span, f64)> {
     let size = |span: &Span| (span.sum as f64).abs();
     let total: f64 = spans.iter().map(size).sum();
     spans.iter().map(move |span| (span, if total > 0.0 { size(span) / total } else { 1.0 / spans.len() as f64 }))
 }
 
-/// Returns the average of the property `of` over runs of pushes. Each run is weighted by its total value.
+/// Returns the weighted average of `of(span)` over all `spans`. The weight of a span is the total value of its profiles.
 fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
     shares(spans).map(|(span, share)| of(span) * share).sum()
 }
 
-/// The runs of consecutive pushes of each process, in the order of the processes.
+/// For each process, the periods in which it pushed profiles without interruption. The outer index is the position of the process in the
+/// input of `new`.
 #[derive(Debug)]
 pub(super) struct Spans(Vec<Vec<Span>>);
 
@@ -156,8 +162,8 @@ struct Portion {
 }
 
 impl Portion {
-    /// Divides the value of the time bucket `cell` among the periods in which processes pushed profiles during that bucket. Each period
-    /// gets a part in proportion to its total. `processes` has the periods of each process.
+    /// Decides how to spread the value of the time bucket `cell` over time. `processes` lists, for each process, the periods in which it
+    /// pushed profiles during that bucket. A period whose profiles make up 30% of the total gets 30% of the value.
     fn of_cell(cell: i64, processes: &[&[Span]]) -> Vec<Self> {
         let mut spans = processes.concat();
         if spans.len() > PORTIONS_MAX {
@@ -178,8 +184,8 @@ impl Portion {
         vec![Self { cell, from, until: from + length as i64, divisor: length / mean(&spans, Span::weight) }]
     }
 
-    /// Returns the amount that this interval has received up to `time_ms`, if its time bucket has the value `value`. The result is a
-    /// fixed-point number, scaled by `FIXED_ONE`.
+    /// Returns how much of a time bucket's `value` falls into this interval up to `time_ms`. The result is a fixed-point number, scaled by
+    /// `FIXED_ONE`.
     fn accrued(&self, value: f64, time_ms: i64) -> i128 {
         let elapsed = time_ms.clamp(self.from, self.until) - self.from;
         (value * elapsed as f64 / self.divisor * FIXED_ONE) as i128
@@ -214,8 +220,9 @@ pub(super) struct Windows {
 impl Windows {
     /// Builds one window of length `window_ms` for each evaluation time in `ends`.
     ///
-    /// If no profile covers the start of a window, the window is moved forward to its first profile. This happens only if the profiles are
-    /// long enough to fill it. So five one-minute profiles give their full rate in a five-minute window, whenever the first one begins.
+    /// If a window starts in a gap without profiles, it is shifted later, at most to the start of its first profile. This happens only if
+    /// the profiles then reach to about the window's end. For example, five consecutive one-minute profiles give their full rate in a
+    /// five-minute window, even if they are not aligned with it.
     pub(super) fn new(ends: EvaluationTimes, window_ms: i64, spans: &Spans) -> Self {
         let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
         let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
