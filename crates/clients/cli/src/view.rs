@@ -121,7 +121,8 @@ impl View {
         if self.has_heading { self.report_head(queries, report) + "\n" + table } else { table.to_owned() }
     }
 
-    /// Returns the requested number of rows, or else the number that fits on the screen.
+    /// Returns how many table rows to show. This is `given` if set, or else the number that fits on the terminal besides `other_lines`. If
+    /// the terminal's size is unknown, it is `ROWS`.
     pub(crate) fn rows(&self, given: Option<usize>, other_lines: usize) -> usize {
         given.or_else(|| self.screen.rows(other_lines)).unwrap_or(ROWS)
     }

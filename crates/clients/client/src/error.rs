@@ -13,7 +13,8 @@ struct JsonStatus {
     message: String,
 }
 
-/// Reads the body of an error response. The OTLP route sends a `google.rpc.Status` in the content type of the request.
+/// Parses the body of an error response, which is usually a Connect error in JSON. The OTLP route sends a `google.rpc.Status` instead, as
+/// protobuf or JSON to match the request.
 pub(crate) fn parse_error(content_type: &[u8], body: &[u8]) -> Option<ServerError> {
     if content_type == b"application/x-protobuf" {
         return Status::decode(body).ok().map(|status| from_status(status.code, status.message));
@@ -71,7 +72,8 @@ impl CallError {
     }
 }
 
-/// Names the flags that fix an authentication error, because the server's message only mentions headers.
+/// Returns advice to append to the server's authentication error `message`. The advice names the command-line flags to set, because the
+/// server's message only mentions HTTP headers.
 pub(crate) fn hint(message: &str) -> &'static str {
     if message.contains("no org id") {
         "; specify the tenant with --tenant or FLAMELAKE_TENANT"

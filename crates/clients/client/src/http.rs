@@ -19,7 +19,7 @@ use crate::options::ClientOptions;
 pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
 pub(crate) const JSON_TYPE: &str = "application/json";
 const PROTO_TYPE: &str = "application/proto";
-/// The route that returns reports: rates, averages and tables.
+/// The route that returns cost reports: the total cost of the selected profiles, and tables such as the cost per function.
 pub(crate) const READINGS_PATH: &str = "api/v1/readings";
 const UPLOAD_OFFSET: &str = "upload-offset";
 /// Maximum size of a response from an in-process route. It protects the server's memory, which all tenants share.
@@ -108,11 +108,12 @@ impl Client {
         request: &impl Message,
     ) -> Result<Answer, CallError> {
         let bytes = self.call_connect_method_with_bytes(method, request.encode_to_vec()).await?;
-        let answer = Answer::decode(bytes).with_context(|| format!("cannot read the server's response to {method}"));
+        let answer = Answer::decode(bytes).with_context(|| format!("cannot read the server's response to {method}: check that it runs the same release"));
         Ok(answer?)
     }
 
-    /// Like [`Self::call_connect_method`], with an encoded request and response.
+    /// Calls a Connect method with a request that is already encoded as protobuf, and returns the response undecoded.
+    /// [`Self::call_connect_method`] does the encoding and decoding for you.
     #[boxed]
     pub async fn call_connect_method_with_bytes(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
         // The `accept` header tells the server that label names in the response may contain dots and dashes.
@@ -131,7 +132,8 @@ impl Client {
         }
     }
 
-    /// Posts a body of any content type. Errors are reported as for a Connect call.
+    /// Posts a body of any content type, and returns the response body. For an error status, the error holds the server's error code and
+    /// message, if the response contains them.
     #[boxed]
     pub async fn post_body(&self, path: &str, content_type: &str, body: Bytes) -> Result<Bytes, CallError> {
         self.read_body(self.send(Method::POST, path, &[("content-type", content_type)], body).await?)
@@ -215,11 +217,12 @@ impl Client {
         *response.status_mut() = received.status();
         *response.headers_mut() = received.headers().clone();
         *response.body_mut() =
-            received.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
+            received.bytes().await.with_context(|| format!("the response of {} is incomplete: try again", self.base))?;
         Ok(response)
     }
 
-    /// Decodes the body of a successful response. Errors are reported as for a Connect call.
+    /// Decodes the JSON body of a successful response. For an error status, it returns a `CallError` with the server's error code and
+    /// message, if the body contains them.
     pub fn decode_json_response<T: DeserializeOwned>(&self, response: Response<Bytes>) -> Result<T, CallError> {
         let decoded = serde_json::from_slice(&self.read_body(response)?);
         Ok(decoded.context("cannot read the server's response: check that it runs the same release")?)

@@ -35,7 +35,7 @@ impl ClientOptions {
         if let Some(token) = &self.token {
             let value = header::HeaderValue::from_str(&format!("Bearer {}", token.expose()));
             let mut value =
-                value.map_err(|_| anyhow!("--token contains characters that are not allowed in a token"))?;
+                value.map_err(|_| anyhow!("--token contains characters that are not allowed in a token, such as a line break: copy it again"))?;
             value.set_sensitive(true);
             options.headers.insert(header::AUTHORIZATION, value);
         }
@@ -44,7 +44,7 @@ impl ClientOptions {
         let read = || {
             HttpClientCertificates::from_pem(ca_file.map(std::fs::read).transpose()?.as_deref(), identity.as_deref())
         };
-        // Blame any error on the file of `--tls-ca`, because the client certificate has already been validated.
+        // Name the `--tls-ca` file in any error here. The client certificate cannot be the cause, because it has already been validated.
         options.certificates =
             read().with_context(|| format!("--tls-ca {}", ca_file.unwrap_or_else(|| Path::new("")).display()))?;
         options.needs_tls = self.url.starts_with("https:");

@@ -25,7 +25,8 @@ impl Client {
         self.fetch_in_range("overview", &[("query", selector)], range_ms).await
     }
 
-    /// Looks for a trace id, a span id or a `traceparent` in the services of a selector.
+    /// Searches the profiles that `selector` matches for the samples of a traced request. The request is identified by a trace id, a span
+    /// id or a `traceparent`.
     #[boxed]
     pub async fn find_trace(
         &self,

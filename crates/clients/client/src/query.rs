@@ -46,8 +46,8 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// The time range in Unix milliseconds, both ends included. If it must be split into several requests, it has been shortened so that
-    /// it starts no earlier than the server allows.
+    /// The time range in Unix milliseconds, both ends included. If the range is too long for one request, any part that is older than the
+    /// server allows has been cut off.
     pub range: [i64; 2],
     /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,
@@ -210,7 +210,8 @@ impl QueryClient {
     async fn single_report(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
         match self.client.fetch_cost_report(request).await {
             Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
-                // If the profile type caused the error, prefer the client's message, which names the flag to use.
+                // The server rejected the request, perhaps because of the profile type. Resolve the type on the client too. If that fails,
+                // return the client's error, because it names the command-line flag to use.
                 let about_type =
                     self.resolve_wanted_profile_types().await.err().filter(anyhow::Error::is::<UsageError>);
                 Err(about_type.unwrap_or_else(|| UsageError(message).into()))
@@ -295,8 +296,8 @@ impl QueryClient {
         Ok(all.into_values().collect())
     }
 
-    /// Returns the average over the time range of a profile type that measures a current level, such as memory in use. It uses Pyroscope's
-    /// `SelectSeries`, as a fallback for servers without `/api/v1/readings`.
+    /// Returns the average value of a profile type over the time range. It is meant for types that measure a current level, such as memory
+    /// in use. It uses Pyroscope's `SelectSeries`, as a fallback for servers without `/api/v1/readings`.
     #[boxed]
     pub async fn fetch_average_over_range(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
@@ -350,8 +351,8 @@ impl QueryClient {
         Ok(self.client.call_connect_method(&format!("{QUERIER_SERVICE}/SelectMergeStacktraces"), &request).await?)
     }
 
-    /// Returns the merged profile as pprof, with the time and duration of the profiles in it. For servers that do not support this format,
-    /// it falls back to `SelectMergeProfile`.
+    /// Returns the merged profile as pprof, including the time and duration of the merged profiles. For servers that cannot return pprof
+    /// from the stack trace query, it falls back to `SelectMergeProfile`.
     #[boxed]
     pub async fn fetch_pprof_with_duration(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         if !self.stacks.is_empty() {

@@ -1,5 +1,5 @@
-//! The client for `/api/v1/readings`, which computes rates, averages and tables, and helpers that select rows of its
-//! call trees.
+//! The client for `/api/v1/readings`, which returns cost reports such as the cost per function. Also has helpers that select rows of the
+//! call trees in those reports.
 
 use anyhow::anyhow;
 use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};

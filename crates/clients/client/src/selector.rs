@@ -7,7 +7,8 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 /// The operators of matchers. Longer ones come first, so that `=~` is not read as `=`.
 const OPERATORS: [&str; 5] = ["=~", "!~", "!=", "==", "="];
 
-/// Combines the words into one selector. A single selector in braces is passed on unchanged, for the server to parse.
+/// Combines service names such as `shop` and label matchers such as `pod=a` into one selector. A single selector in braces is passed on
+/// unchanged, for the server to parse.
 pub fn build_label_selector<'a>(services_and_matchers: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
     let words: Vec<&str> = services_and_matchers.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
@@ -20,13 +21,13 @@ pub fn build_label_selector<'a>(services_and_matchers: impl IntoIterator<Item = 
     }
 }
 
-/// Whether the word is a complete selector, `{…}` or `name{…}`. A matcher such as `pod=~a{2}` is not.
+/// Whether an argument is a complete selector, `{…}` or `name{…}`. A matcher such as `pod=~a{2}` is not.
 fn is_whole(word: &str) -> bool {
     word.ends_with('}') && word.split_once('{').is_some_and(|(name, _)| !name.contains(['=', '~']))
 }
 
-/// Converts a selector with relaxed syntax, such as `{pod=a}` without quotes, to valid label matchers. Returns `None` if the word is
-/// already a valid selector or cannot be converted.
+/// Converts a selector with relaxed syntax, such as `{pod=a}` without quotes, to valid label matchers. Returns `None` if `word` is already
+/// a valid selector or cannot be converted.
 fn loose_matchers(word: &str) -> Option<String> {
     let inner = word
         .strip_prefix('{')?
@@ -35,7 +36,8 @@ fn loose_matchers(word: &str) -> Option<String> {
     matchers(inner.trim()).ok()
 }
 
-/// Converts a word to the matchers that go between the braces of a selector.
+/// Converts one argument, such as `shop` or `pod=a`, to label matchers without the surrounding braces. For example, `shop` becomes
+/// `service_name="shop"`.
 fn matchers(word: &str) -> Result<String, String> {
     if let Some(matchers) = loose_matchers(word) {
         return Ok(matchers);
@@ -76,7 +78,8 @@ fn name(text: &str) -> Option<(&str, &str)> {
     Some((name.trim(), after)).filter(|(name, _)| !name.is_empty())
 }
 
-/// Parses the label value at the start of `text`. Returns the value in double quotes, and the remaining text without the separating comma.
+/// Parses the label value at the start of `text`, which may or may not be quoted. Returns the value rewritten in double quotes, and the
+/// remaining text without the separating comma.
 fn value(text: &str) -> Option<(String, &str)> {
     if !text.starts_with(['"', '\'', '`']) {
         let (value, rest) = text.split_at(end_of_value(text));
@@ -111,7 +114,7 @@ pub fn override_label_matchers(selector: &str, overriding_selector: &str) -> Res
     Ok(Selector::from_matchers(kept.chain(overriding_selector.matchers()).cloned().collect()).to_string())
 }
 
-/// Lists the services that a selector selects by equality.
+/// Lists the service names in a selector's `service_name="…"` matchers. Other operators, such as `=~`, do not count.
 pub fn selected_service_names(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let named = selector.matchers().iter().filter(|one| one.name() == SERVICE_NAME && one.op() == MatchOp::Equal);

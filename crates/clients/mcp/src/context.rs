@@ -36,7 +36,7 @@ impl Default for McpToolSettings {
     }
 }
 
-/// The environment of one tool call.
+/// What a tool needs for one call besides its arguments: the API client, the settings and the current time.
 pub(crate) struct Context {
     /// The API client. It records only the warnings of this tool call.
     pub(crate) client: Client,
@@ -45,7 +45,8 @@ pub(crate) struct Context {
 }
 
 impl Context {
-    /// Returns the distinct combinations of values of these labels, sorted. If `names` is empty, all labels are included.
+    /// Lists the distinct combinations of values that the labels in `names` have in the selected profiles, sorted. If `names` is empty, all
+    /// labels are included.
     pub(crate) async fn label_sets(
         &self,
         profiles: &Profiles,
@@ -59,7 +60,7 @@ impl Context {
         Ok(sets)
     }
 
-    /// Returns the rates, averages and tables that the server computes.
+    /// Fetches a cost report from the server: the total cost of the selected profiles, and the tables that `request` asks for.
     pub(crate) async fn report(&self, request: &CostReportRequest) -> Result<AggregatedProfileReport, ToolError> {
         Ok(self.client.fetch_cost_report(request).await?)
     }

@@ -25,13 +25,15 @@ fn tool_of(to: &ProfileQueryLink) -> &'static str {
     if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
 }
 
-/// Returns, as text, the MCP tool call that shows the suggested profiles `to`.
+/// Formats a suggestion from the server as the text of an MCP tool call, `tool(name: value; …)`. The call shows the profiles that `to`
+/// selects.
 pub(crate) fn write_call(to: &ProfileQueryLink) -> String {
     let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
-/// Returns, as JSON for MCP's structured content, the tool call that shows the suggested profiles `to`.
+/// Formats a suggestion from the server as an MCP tool call in JSON, for the answer's structured content. The call shows the profiles that
+/// `to` selects.
 pub(crate) fn call_json(to: &ProfileQueryLink) -> Value {
     let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
     json!({ "tool": tool_of(to), "arguments": arguments })

@@ -12,7 +12,7 @@ pub(crate) struct Link(Vec<(&'static str, String)>);
 impl Link {
     /// Starts a link to the view `explore`, `services`, `overview`, `compare`, `functions` or `finding`.
     pub(crate) fn view(view: &'static str) -> Self {
-        // `explore` is the default view.
+        // Omit the `view` parameter for `explore`, because the web UI opens that view by default.
         Self(if view == "explore" { Vec::new() } else { vec![("view", view.to_owned())] })
     }
 

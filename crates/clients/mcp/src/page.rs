@@ -23,7 +23,7 @@ const MISSING_CHARS_MAX: usize = 125;
 /// A line of a table or a tree.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
-    /// Rows with a lower weight are omitted first.
+    /// The priority of the row. If not all rows fit into the answer, those with a lower weight are omitted first.
     pub(crate) weight: f64,
     pub(crate) text: String,
     pub(crate) json: Value,
@@ -69,7 +69,7 @@ impl Page {
         self.text.push('\n');
     }
 
-    /// Adds a field to the structured content.
+    /// Adds a field to the answer's structured content, which is the JSON that MCP returns alongside the text.
     pub(crate) fn fact(&mut self, name: &str, value: Value) {
         self.json_bytes += name.len() + value.to_string().len() + 4;
         self.json.insert(name.to_owned(), value);
@@ -81,7 +81,8 @@ impl Page {
         self.add_note("left_out", text);
     }
 
-    /// Appends the server's notes like [`Self::note`].
+    /// Appends the server's caveats about a result to the answer's text and to its structured content. Each is escaped, and cut after
+    /// `NOTE_CHARS_MAX` characters.
     pub(crate) fn notes(&mut self, notes: &[QueryResultCaveat]) {
         for note in notes {
             let mut text = escape(&note.text);
@@ -119,7 +120,8 @@ impl Page {
         let mut text_room = room(self.text.len());
         let mut json_room = room(self.json_bytes);
         let mut order: Vec<usize> = (0..rows.len()).collect();
-        // The sort is stable, so a parent in a tree is kept before a child of the same weight.
+        // Sort by descending weight, which is the order in which rows get space in the answer. The sort is stable, so in a call tree a
+        // parent gets space before a child of the same weight.
         order.sort_by(|one, other| rows[*other].weight.total_cmp(&rows[*one].weight));
         let mut fits = vec![false; rows.len()];
         for at in order {
@@ -142,7 +144,8 @@ impl Page {
         left_out
     }
 
-    /// Closes the code block and appends the link. The link is URL-encoded, so it cannot contain markup.
+    /// Completes the answer: wraps its text in a code block and appends the link to the web UI. The link is URL-encoded, so it cannot
+    /// contain markup. If the server could not read all data, `missing` holds its warning, and the answer is marked as incomplete.
     pub(crate) fn finish(mut self, missing: Option<&str>) -> Answer {
         if let Some(missing) = missing {
             let missing: String = escape(missing).chars().take(MISSING_CHARS_MAX).collect();

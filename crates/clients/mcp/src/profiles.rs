@@ -12,9 +12,10 @@ use crate::times::show_range;
 /// A selection of profiles by type, labels and time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Profiles {
-    /// The type ID, or the name that the server resolves to several stored types. Empty means every type.
+    /// The profile type: a full ID, or a short name such as `memory` that the server resolves to one or more IDs. Empty means every type.
     pub(crate) type_id: String,
-    /// The IDs of the stored types that `type_id` resolves to, for routes that do not resolve names.
+    /// The full IDs of the stored profile types that `type_id` refers to. They are needed for API routes that do not accept a short name
+    /// such as `memory`.
     pub(crate) stored_types: Vec<String>,
     /// The label selector, in braces.
     pub(crate) selector: String,
@@ -44,7 +45,8 @@ impl Profiles {
         self.range[1] - self.range[0]
     }
 
-    /// Like [`Self::title`], with the range that the server has read.
+    /// Describes the selection as [`Self::title`] does, but shows the time range that the server reports having read instead of the
+    /// requested one.
     pub(crate) fn title_of(&self, report: &AggregatedProfileReport) -> String {
         Self { range: [report.from_ms, report.until_ms], ..self.clone() }.title()
     }

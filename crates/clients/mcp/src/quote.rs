@@ -13,8 +13,8 @@ const GAP: char = '…';
 
 /// Escapes and shortens a text, and puts it in double quotes.
 pub(crate) fn quote(text: &str) -> String {
-    // Write a double quote inside the text as `\u{22}` and not as `\"`. A backslash just before it in the text then cannot turn it into the
-    // closing quote.
+    // Escape a double quote inside the text as `\u{22}` and not as `\"`. If the text had a backslash before the quote, the result would
+    // otherwise be `\\"`, which reads as an escaped backslash and a closing quote.
     format!("\"{}\"", shorten(&escape(text)).replace('"', "\\u{22}"))
 }
 

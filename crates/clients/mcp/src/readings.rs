@@ -27,7 +27,8 @@ pub(crate) fn explain_part(part: &CostWithShareOfTotal, whole: &AggregatedProfil
     format!("{}{average}", escape(&part.text))
 }
 
-/// Converts a cost to JSON for structured content, in the unit of the profile type.
+/// Converts a cost to a JSON number in the profile type's own unit, such as bytes or nanoseconds. For an average it is `value`, rounded.
+/// For a rate or a sum it is `sum`, the sum of the sample values.
 pub(crate) fn cost(measure: AggregationMethod, sum: i64, value: f64) -> Value {
     json!(value_in_profile_unit(measure, sum, value) as f64)
 }

@@ -91,7 +91,8 @@ pub(crate) struct FilteredArgs {
 }
 
 impl FilteredArgs {
-    /// Like [`SelectionArgs::resolve_profiles`], and also applies the stack filter.
+    /// Resolves the tool's arguments to a selection of profiles with [`SelectionArgs::resolve_profiles`], and adds the stack filter from
+    /// the argument `stacks`.
     pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let stacks = StackFilter::parse(&self.stacks).map_err(|error| ToolError(escape(&error.message)))?.to_string();
         Ok(Profiles { stacks, ..self.which.resolve_profiles(context).await? })
@@ -186,12 +187,13 @@ pub(crate) fn replace_matchers(labels: &str, other: &str) -> Result<String, Tool
     Ok(all[1..all.len() - 1].to_owned())
 }
 
-/// Whether the text is a list of label matchers instead of a time.
+/// Whether the `against` argument of the `compare` tool holds label matchers, such as `version="1.4.1"`, and not a time, such as `1d`.
 pub(crate) fn is_labels(text: &str) -> bool {
     text.contains(['=', '~'])
 }
 
-/// The service that the matchers select by equality, if there is one.
+/// Returns the service name from the first `service_name="…"` matcher in `labels`, if there is one. Other operators, such as `=~`, do not
+/// count.
 pub(crate) fn service_of(labels: &str) -> Option<String> {
     let selector = Selector::parse(&format!("{{{labels}}}")).ok()?;
     let named = |matcher: &&Matcher| matcher.name() == label_name::SERVICE_NAME && matcher.op() == MatchOp::Equal;

@@ -16,7 +16,7 @@ impl SourceLocations {
         self.0.get(function).map_or_else(String::new, |place| format!(" at {}", quote(&place.to_string())))
     }
 
-    /// Returns the location for the structured content.
+    /// Returns the source file and line of `function` as text for the answer's JSON, or `None` if they are unknown.
     pub(crate) fn json(&self, function: &str) -> Option<String> {
         self.0.get(function).map(|place| escape(&place.to_string()))
     }

@@ -125,7 +125,7 @@ async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Resul
     tool_call.answer(context).await
 }
 
-/// Which cost of a function is meant.
+/// Selects a function's own cost, or its total cost including the functions that it calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(inline)]

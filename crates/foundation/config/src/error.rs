@@ -60,9 +60,9 @@ pub enum ConfigError {
         path: String,
         /// The name of the file that contains the key.
         origin: String,
-        /// The kind of node that was found.
+        /// The kind of YAML value that the file has instead, such as a list.
         found: &'static str,
-        /// The kind of node that is required.
+        /// The kind of YAML value that is required, such as a block of keys.
         expected: &'static str,
     },
     /// A `${VAR}` has no default, and the variable is not set.

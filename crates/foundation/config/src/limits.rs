@@ -202,8 +202,8 @@ pub trait LimitsSource: Debug + Send + Sync {
     fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
-    /// Returns the table that tells apart tenants that have had the same name. Each of them is called a life of that name: removing a
-    /// tenant and creating it again begins a new life.
+    /// Returns the table that distinguishes tenants that had the same name at different times. Removing a tenant and creating it again
+    /// under that name begins a new "life" of the name.
     fn lives(&self) -> flamelake_model::TenantLives {
         flamelake_model::TenantLives::default()
     }

@@ -18,7 +18,8 @@ fn sections(specs: &[ConfigKeySpec]) -> Vec<(&str, Vec<&ConfigKeySpec>)> {
     sections
 }
 
-/// Splits a section's description, such as `Ingester: the recent head`, into title and sentence.
+/// Splits a configuration section's description at its first `: ` into a title and a sentence. For example, `Limits: these apply to each
+/// tenant` has the title `Limits`.
 fn title(about: &str) -> (&str, &str) {
     about.split_once(": ").unwrap_or((about, ""))
 }
@@ -100,7 +101,7 @@ fn alias_text(alias: &str, spec: &ConfigKeySpec) -> String {
     }
 }
 
-/// Which keys to show.
+/// Which configuration keys the YAML output contains, and whether it shows their resolved or their default values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeysToShow {
     /// All keys with their resolved values.

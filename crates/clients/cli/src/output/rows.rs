@@ -107,7 +107,7 @@ fn cell(value: &Value) -> String {
         Value::String(text) if !is_plain_cell(text) => format!("'{text}"),
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
-        // Objects are label sets, so write them like a selector.
+        // A JSON object in a row is always a set of labels, so write it like a selector: `{pod="a"}`.
         Value::Object(fields) => {
             let pairs: Vec<String> = fields.iter().map(|(name, value)| format!("{name}={value}")).collect();
             format!("{{{}}}", pairs.join(","))

@@ -42,7 +42,7 @@ pub(crate) fn rows(changes: &[FunctionSharesOfTotalCost]) -> Rows {
 }
 
 /// Draws the first `rows` functions as a table for the terminal. Only the first column, the change in a function's cost, is coloured. The
-/// other columns show its share of the total, which also changes when only other functions change.
+/// other columns show the function's share of the total cost, which can change even if its own cost does not.
 pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String {
     let same = if found.same_load { "SAME LOAD" } else { "SAME WORK" };
     let mut out =

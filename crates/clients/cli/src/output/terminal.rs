@@ -10,7 +10,7 @@ use std::io::{ErrorKind, IsTerminal, Write};
 /// Names are never shortened to fewer columns than this, however narrow the terminal is.
 const NAME_COLUMNS_MIN: usize = 16;
 
-/// The capabilities of standard output.
+/// What standard output can display: whether it is a terminal, its size, and its support for colours and Unicode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Screen {
     /// Whether standard output is a terminal. Output to files and pipes is not cut to fit a screen.
@@ -156,7 +156,8 @@ pub fn print_to_stdout(text: &str) -> anyhow::Result<()> {
     print_drawn(&text)
 }
 
-/// Like [`print_to_stdout()`], for text that was drawn for the [`Screen`] and whose untrusted parts are already escaped.
+/// Writes text to standard output without escaping it, unlike [`print_to_stdout()`]. Use it for text that was drawn for the [`Screen`] and
+/// whose untrusted parts are already escaped.
 pub(crate) fn print_drawn(text: &str) -> anyhow::Result<()> {
     print_bytes(text.as_bytes())
 }

@@ -136,7 +136,7 @@ fn group_name(group: &LabelGroupRow) -> &str {
     group.labels.values().next().map_or("", String::as_str)
 }
 
-/// Draws the first `rows` groups as a table.
+/// Draws a table of the cost per value of `label`, from a report that is grouped by that label. Only the first `rows` values are shown.
 pub(crate) fn groups(report: &AggregatedProfileReport, rows: usize, label: &str, screen: &Screen) -> String {
     let shown = &report.groups[..rows.min(report.groups.len())];
     let width = value_columns(shown.iter().map(|group| &group.reading.text));
@@ -162,7 +162,7 @@ pub(crate) fn groups(report: &AggregatedProfileReport, rows: usize, label: &str,
     out + &costs.footer(report)
 }
 
-/// Returns the groups as rows for JSON and CSV.
+/// Returns the cost of each label value in a grouped report, as rows for JSON and CSV.
 pub(crate) fn group_rows(report: &AggregatedProfileReport) -> Rows {
     let mut rows = Rows::new(&[
         "name",

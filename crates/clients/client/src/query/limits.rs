@@ -7,7 +7,8 @@ use serde::Deserialize;
 /// Maximum number of requests into which one range is split. A query that needs more would take too long, and is
 /// probably a mistake.
 const PIECES_MAX: i64 = 400;
-/// How far the server's clock may be ahead of the client's. The server applies the look-back limit with its own clock.
+/// Allowance for a server clock that is ahead of the client's. It is needed because the server uses its own clock to decide how far back a
+/// query may reach.
 const SKEW_MS: i64 = 60_000;
 
 /// The limits that a server reports at `/api/v1/tenant_limits`. Missing values mean no limit.
@@ -51,7 +52,8 @@ impl TimeRangeLimits {
         [if needs_pieces { start.max(oldest).min(end) } else { start }, end]
     }
 
-    /// Splits a range into pieces that cover each millisecond exactly once. Where possible, they start at multiples of `step_ms`.
+    /// Splits a time range into consecutive pieces that each fit the server's maximum query length, without gaps or overlaps. Where
+    /// possible, the pieces start at multiples of `step_ms`.
     pub(super) fn pieces(&self, [start, end]: [i64; 2], step_ms: i64) -> Result<Vec<[i64; 2]>, String> {
         let length = self.max_query_length_ms();
         if end.saturating_sub(start) <= length {

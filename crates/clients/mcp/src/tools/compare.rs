@@ -23,7 +23,8 @@ use crate::times::show_range;
 
 const FUNCTIONS: usize = 10;
 const FUNCTIONS_MAX: usize = 100;
-/// Minimum cost difference for mentioning a function that could not be tested statistically. It is a fraction of the baseline's total cost.
+/// The smallest cost difference at which a function is listed if it has too few profiles for a statistical test. The value is a fraction of
+/// the baseline's total cost: 0.005 is 0.5 %.
 const UNJUDGED_MIN: f64 = 0.005;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -111,7 +112,8 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
 }
 
 fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: &Profiles) {
-    // The summary contains untrusted text from profiles. `quote` handles the function names in it, and `escape` handles the units.
+    // The summary contains untrusted text from profiles. `quote` puts its function names in quotes. `escape` then makes the remaining text
+    // safe, including the units, which also come from profiles.
     let summary = escape(&found.summarise(quote));
     page.line(&summary);
     let per = if found.per_profile { " per profile" } else { found.amount_scope_suffix() };
@@ -144,8 +146,8 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     page.fact("tested", json!(found.tested));
 }
 
-/// Lists the large differences that could not be tested statistically. If significant changes were found, it only
-/// counts the untested functions.
+/// Adds the functions that have too few profiles for a statistical test to the answer. Those with a large cost difference are listed, but
+/// only if no significant change was found. All others are only counted.
 fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocations) {
     let large: Vec<&UntestedFunction> =
         found.unjudged.iter().filter(|one| one.same_work.change.abs() >= UNJUDGED_MIN).collect();

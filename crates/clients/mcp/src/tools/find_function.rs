@@ -34,7 +34,7 @@ pub(super) struct FindFunction {
     name: String,
     #[serde(flatten)]
     which: SelectionArgs,
-    /// How many functions of services (default 20).
+    /// Maximum number of rows, one per function and service (default 20).
     limit: usize,
     /// Longest answer in bytes (default 8000).
     max_bytes: usize,
@@ -96,8 +96,8 @@ impl ToolCall for FindFunction {
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
             let mut row = cost_row(rows.len(), service, report, row, file);
-            // Omit the number of processes from the row, because it describes the whole service and not this function. `qualify_row` omits
-            // it if it is 1.
+            // Pass 1 as the number of processes, which makes `qualify_row` leave that number out of the row. The real number describes the
+            // whole service and not this function.
             qualify_row(&mut row.json, &AggregatedProfileValue { processes: 1.0, ..report.total.clone() }, &all.total);
             rows.push(row);
         }

@@ -95,7 +95,7 @@ impl ToolCall for ExploreFlameGraph {
     }
 }
 
-/// The indented rows of a tree, and the reasons why other frames are missing.
+/// A call tree as indented rows, with flags that say whether stack frames were omitted for being too deep or too cheap.
 pub(super) struct Listing {
     pub(super) rows: Vec<Row>,
     pub(super) has_deeper: bool,

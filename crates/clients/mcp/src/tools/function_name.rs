@@ -23,7 +23,7 @@ pub(super) struct FunctionMatch {
 }
 
 impl FunctionMatch {
-    /// Returns a line that lists the other matches, if there are any.
+    /// Returns a line that names the other functions that match the assistant's argument `text`, if there are any.
     pub(super) fn note(&self, text: &str) -> Option<String> {
         let others: Vec<String> = self.others.iter().take(OTHERS).map(|name| quote(name)).collect();
         (!others.is_empty()).then(|| format!("{} also fits {}.", quote(text), others.join(", ")))

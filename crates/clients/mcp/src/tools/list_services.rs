@@ -46,8 +46,7 @@ struct Ranking<'a> {
     services: Vec<&'a str>,
 }
 
-/// The costs of the services that are ranked by one measurement, such as CPU time. They are fetched for the requested time range and for
-/// the range before it.
+/// The cost of each service in one measurement, such as CPU time. It is fetched for the requested time range and for the range before it.
 struct Costs {
     now: AggregatedProfileReport,
     /// The costs in the preceding period of the same length. A failure here does not fail the tool call.
