@@ -43,12 +43,13 @@ fn main() -> Result<()> {
     internal_services(internal)
 }
 
-/// Compiles the files and writes their descriptors.
+/// Parses the `.proto` files with `protoc` and returns their descriptors. It also writes the descriptors to the file `descriptors`.
 fn compile(root: &Path, files: &[PathBuf], descriptors: &Path) -> Result<FileDescriptorSet> {
     Ok(tonic_prost_build::Config::new().file_descriptor_set_path(descriptors).load_fds(files, &[root])?)
 }
 
-/// Generates the services between Flamelake processes, with tonic clients and servers but without JSON.
+/// Generates the tonic clients and servers of the gRPC services that Flamelake processes use to call each other. Their messages get no JSON
+/// encoding.
 fn internal_services(descriptors: FileDescriptorSet) -> Result<()> {
     let mut config = tonic_prost_build::Config::new();
     config.bytes(["."]);

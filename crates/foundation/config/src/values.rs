@@ -22,7 +22,7 @@ pub struct ConfiguredValues {
 #[derive(Clone)]
 struct Setting {
     text: String,
-    /// The name under which the key was set.
+    /// The key as the user spelt it in the file or flag. It may be an alias of the key's canonical name.
     name: String,
     origin: String,
     /// The text before its variables were expanded, if it had any.
@@ -155,8 +155,8 @@ impl ConfiguredValues {
         self.given.contains_key(key)
     }
 
-    /// Returns the value of `key` as written and as a YAML number, such as `1.10` and `1.1`. Returns `None` unless the value looks like a
-    /// number and the two forms differ.
+    /// Returns two spellings of the value of `key`: as the user wrote it, and as YAML normalises the number, such as `1.10` and `1.1`.
+    /// Returns `None` unless the value looks like a number and the two spellings differ.
     pub fn value_as_written_and_as_yaml_number(&self, key: &str) -> Option<(&str, &str)> {
         let given = self.given.get(key)?;
         Some((&given.text, given.as_number.as_deref()?))
@@ -167,7 +167,8 @@ impl ConfiguredValues {
         self.given.get(key).map_or_else(|| "the defaults".to_owned(), |given| given.origin.clone())
     }
 
-    /// The value before its variables were expanded, if it has any.
+    /// Returns the value of `key` as written, before its environment variables were expanded. `None` if the key is not set or its value has
+    /// no variables.
     pub(crate) fn template(&self, key: &str) -> Option<&str> {
         self.given.get(key)?.template.as_deref()
     }

@@ -5,7 +5,8 @@ use std::ops::Deref;
 
 use crate::ConfigValueType;
 
-/// One of the keywords that a key allows, such as `s3`. It is accepted in any letter case and stored in lower case.
+/// The value of a configuration key that accepts one of several keywords, such as `s3`. It is accepted in any letter case and stored in
+/// lower case.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct CaseInsensitiveKeyword(String);
 

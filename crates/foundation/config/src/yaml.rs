@@ -9,18 +9,19 @@ use crate::{ConfigError, ConfigKeySpec, EnvVariableSource};
 /// One key of a document, with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// The path as written, parts joined by `.`.
+    /// The key as written in the document, with the names of nested maps joined by dots, such as `log.level`.
     pub(crate) path: String,
     /// The value with its variables expanded. Lists are joined with `,`.
     pub(crate) text: String,
-    /// The value as written, if it has variables.
+    /// The value as written, before its environment variables were expanded. `None` if it has no variables.
     pub(crate) template: Option<String>,
     /// The value's spelling after YAML has parsed it as a number, such as `1.1` for `1.10`. Set only if that differs from the written text,
     /// and only for keys that take text.
     pub(crate) as_number: Option<String>,
 }
 
-/// Lists the keys of a document. `spec_of` looks up the key for a path.
+/// Flattens a YAML document into its keys and their values. `spec_of` returns the description of the configuration key with a given dotted
+/// path, such as `log.level`.
 pub(crate) fn entries<'a>(
     document: &Node,
     origin: &'a str,

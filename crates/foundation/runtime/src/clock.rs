@@ -39,7 +39,8 @@ impl DualClockInstant {
         Self { monotonic: clock.monotonic(), unix_ns: clock.unix_nanos() }
     }
 
-    /// Returns the elapsed time according to the clock that advanced more.
+    /// Returns the time that has passed since this instant. It is measured on both the monotonic clock and the wall clock, and the longer
+    /// result is returned.
     pub fn elapsed(self, clock: &SharedClock) -> Duration {
         let by_unix = clock.unix_nanos().saturating_sub(self.unix_ns);
         let by_unix = Duration::from_nanos(u64::try_from(by_unix).unwrap_or(0));

@@ -130,8 +130,8 @@ impl<K: FairnessKey> FairSemaphore<K> {
         FairFuture { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
-    /// Whether the holder of a permit, `key`, should pass it on. It should if some waiting key has recently used no more permits than `key`
-    /// has. Otherwise `key` keeps the permit, which is counted as one more use.
+    /// Decides whether `key`, which holds a permit, should hand it to a waiter. It should if some waiting key has recently taken as many
+    /// permits as `key`, or fewer. Otherwise `key` keeps the permit, and its count of permits taken grows by one.
     fn should_yield(&self, key: &K) -> bool {
         let mut inner = self.inner.lock();
         let own = inner.taken_by(key);
@@ -253,8 +253,8 @@ impl<K: FairnessKey, F> std::fmt::Debug for FairFuture<K, F> {
 
 impl<K: FairnessKey, F> FairFuture<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
-        // Pass the permit on if another key is waiting and has recently had no more permits than this future's key. This future then
-        // rejoins the end of its key's queue.
+        // Hand the permit to a waiter if some waiting key has recently taken as many permits as this future's key, or fewer. This future
+        // then rejoins the end of its key's queue.
         if self.turn.is_some() && self.turns.should_yield(&self.key) {
             self.turn = None;
         }

@@ -23,7 +23,7 @@ pub fn memory_limit_bytes() -> u64 {
     LIMIT.load(Ordering::Relaxed)
 }
 
-/// Reports when the process is close to its memory limit. Clones share the last measurement.
+/// Checks whether the process uses more memory than its limit. Clones share the last measurement.
 #[derive(Clone)]
 pub struct MemoryPressure(Option<Arc<Monitor>>);
 

@@ -30,7 +30,7 @@ macro_rules! metrics {
         }
 
         impl $set {
-            /// Creates the metrics and exports them. Clones share their values.
+            /// Creates the metrics and adds them to `registry`. Clones of the returned struct update the same metrics.
             $vis fn register(registry: &prometheus::Registry) -> Self {
                 Self {
                     $($field: {
@@ -53,7 +53,7 @@ pub trait Metric: Collector + Clone + 'static {
         Self::from_options(HistogramOpts::new(name, help), labels)
     }
 
-    /// Exports the metric, and returns it.
+    /// Adds the metric to `registry`, so that it appears in `/metrics`, and returns it.
     fn exported_to(self, registry: &Registry) -> Self {
         register_metrics_collector(registry, Box::new(self.clone()));
         self
@@ -75,7 +75,7 @@ create!(IntCounterVec, GaugeVec, IntGaugeVec => |options, labels| Self::new(opti
 create!(Histogram => |options, _| Self::with_opts(options));
 create!(HistogramVec => |options, labels| Self::new(options, labels));
 
-/// Exports the metrics of a collector.
+/// Adds a collector to `registry`, so that its metrics appear in `/metrics`. If that fails, it logs a warning.
 pub fn register_metrics_collector(registry: &Registry, collector: Box<dyn Collector>) {
     let metric = collector.desc().first().map(|desc| desc.fq_name.clone());
     if let Err(error) = registry.register(collector) {

@@ -45,7 +45,7 @@ tokio::task_local! {
     bytes_max >> 20
 )]
 pub struct QueryTooLarge {
-    /// The budget of all queries.
+    /// The memory budget that all queries of this process share, in bytes.
     pub bytes_max: u64,
 }
 
@@ -72,7 +72,7 @@ struct Accounts {
     by_id: BTreeMap<u64, (u64, Arc<Attempt>)>,
 }
 
-/// One attempt of one query.
+/// One run of a query. A query that is cancelled for lack of memory is restarted as a new attempt.
 #[derive(Debug)]
 struct Attempt {
     id: u64,
@@ -153,8 +153,8 @@ impl QueryMemoryBudget {
             if let Some(output) = self.attempt(true, &start_query).await {
                 return Ok(output);
             }
-            // The query ran out of memory again. Give up if no other large query was running, because another attempt would fail in the
-            // same way.
+            // The query ran out of memory again. `until_quiet` returns true if the other running queries hold little memory. They are then
+            // not the cause, and another attempt would fail in the same way, so give up.
             if self.until_quiet().await {
                 break;
             }
@@ -173,8 +173,10 @@ impl QueryMemoryBudget {
         output
     }
 
-    /// Waits, for a limited time, until all queries together hold only a small part of the memory budget. Returns true if no other large
-    /// query was running during the wait. Cancelled queries do not count as running, because their memory is about to be freed.
+    /// Waits, for a limited time, until the memory that all queries hold is at most the budget divided by `QUIET_SHARE`.
+    ///
+    /// Returns true if the queries that are still running stayed within that amount for the whole wait. The wait, if any, was then only for
+    /// cancelled queries to free their memory.
     async fn until_quiet(&self) -> bool {
         let mut was_quiet = true;
         let until = self.clock.monotonic() + 10 * WAIT_MAX;
@@ -200,7 +202,8 @@ impl QueryMemoryBudget {
         }
     }
 
-    /// Grants the bytes if they fit. Otherwise it may cancel the largest query, so that a later call succeeds.
+    /// Reserves `bytes` more for this attempt of a query, and returns true if they fit into the budget. Otherwise it may cancel a large
+    /// query to free memory, which can be this one. If `can_wait` is false, it always cancels this one when the bytes do not fit.
     fn try_take(&self, attempt: &Arc<Attempt>, bytes: u64, can_wait: bool) -> bool {
         let held = |accounts: &Accounts| accounts.by_id.get(&attempt.id).map_or(0, |(held, _)| *held);
         let is_small = held(&self.accounts.lock()).saturating_add(bytes) <= self.bytes_max / SMALL_SHARE;

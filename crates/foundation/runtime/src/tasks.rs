@@ -41,7 +41,7 @@ impl BackgroundTasks {
         self.running.lock().push(tokio::spawn(task));
     }
 
-    /// Records the failure of something that the tasks depend on.
+    /// Records a failure that the component has detected itself. It is reported in the same way as the failure of one of its tasks.
     pub fn report_failure(&self, error: SupervisorError) {
         record_failure(&self.failed, error);
     }

@@ -1,5 +1,5 @@
-//! Stores exemplars. An exemplar is the latest observation in a histogram bucket that belongs to a trace. It lets a dashboard link a slow
-//! request to that trace.
+//! Stores exemplars. For each histogram bucket, the exemplar is the latest observation that was made during a traced request, with the ID
+//! of that trace. It lets a dashboard link a slow request to its trace.
 //!
 //! The metrics registry does not support exemplars, so they are stored here. The key of an exemplar is the start of its bucket's line in
 //! the Prometheus text format. If the scraper accepts OpenMetrics, the exemplar is appended to that line.
@@ -66,7 +66,7 @@ impl Exemplars {
             if let Some(about) = line.strip_prefix("# TYPE ") {
                 let (name, kind) = about.split_once(' ').unwrap_or((about, "unknown"));
                 let family = if kind == "counter" { name.strip_suffix("_total") } else { Some(name) };
-                // OpenMetrics allows the type `counter` only for names that end in `_total`.
+                // OpenMetrics allows the type `counter` only for names that end in `_total`. Give any other counter the type `unknown`.
                 let (family, kind) = family.map_or((name, "unknown"), |family| (family, kind));
                 if let Some((_, words)) = help.take().and_then(|help| help["# HELP ".len()..].split_once(' ')) {
                     let _ = writeln!(out, "# HELP {family} {words}");
@@ -85,7 +85,8 @@ impl Exemplars {
     }
 }
 
-/// The start of a bucket's line in the text format. A `bound` of `None` is the `+Inf` bucket.
+/// Builds the part of a histogram bucket's line that precedes its count in the Prometheus text format, such as
+/// `push_seconds_bucket{le="0.1"}`. A `bound` of `None` is the `+Inf` bucket.
 fn bucket_line(name: &str, labels: &[(&str, &str)], bound: Option<f64>) -> String {
     let mut line = format!("{name}_bucket{{");
     for (label, value) in labels {

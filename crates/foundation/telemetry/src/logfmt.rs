@@ -86,7 +86,8 @@ impl Visit for Line {
     }
 }
 
-/// A value, which is quoted if it would not be parsed as one word.
+/// The value of a logfmt `key=value` pair. It is written in quotes if it is empty or contains white space, a control character, `"`, `=` or
+/// `\`.
 struct Value<'a>(&'a str);
 
 impl fmt::Display for Value<'_> {

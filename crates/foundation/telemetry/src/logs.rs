@@ -16,7 +16,9 @@ use crate::{BuildInfo, EXPORTED_SPAN_TARGET, TelemetryConfig};
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
     /// `log.level` cannot be parsed.
-    #[error("log.level {level:?} is neither a level nor a list of module=level")]
+    #[error(
+        "log.level {level:?} is neither a level nor a list of module=level: write, for example, `info` or `info,flamelake_journal=debug`"
+    )]
     Level {
         /// The configured value of `log.level`.
         level: String,
@@ -31,7 +33,7 @@ pub enum TelemetryError {
         format: String,
     },
     /// The OTLP exporter refused its endpoint.
-    #[error("tracing.otlp-endpoint {endpoint:?} cannot be used")]
+    #[error("tracing.otlp-endpoint {endpoint:?} cannot be used to export traces (expected a URL such as http://collector:4317)")]
     Endpoint {
         /// The configured value of `tracing.otlp-endpoint`.
         endpoint: String,

@@ -9,9 +9,10 @@ use crate::querier::v1;
 
 /// The version of the document format.
 const VERSION: u32 = 1;
-/// The default sample rate, in samples per second.
+/// The sample rate, in samples per second, that the document reports for all sample types except `cpu`.
 const RATE: u64 = 100;
-/// The sample rate of the type `cpu`. Its values are nanoseconds, and clients divide them by the rate to get seconds.
+/// The sample rate that the document reports for the sample type `cpu`. Clients divide values by the rate to get seconds, and `cpu` values
+/// are nanoseconds.
 const RATE_CPU: u64 = 1_000_000_000;
 
 /// A flame graph or a diff in the "flamebearer" JSON format.

@@ -96,7 +96,8 @@ pub(crate) fn parse(value: &[u8]) -> Option<Vec<u8>> {
     let token = if scheme.eq_ignore_ascii_case(b"bearer") {
         rest.to_vec()
     } else if scheme.eq_ignore_ascii_case(b"basic") {
-        // The value is `user:token` in base64, which adds a third. Limit its size before decoding it.
+        // The value is `user:token` in base64. Refuse an oversized value before decoding it. The limit leaves room for the user name, and
+        // for base64 making the text a third longer.
         let pair = (rest.len() <= 4 * TOKEN_BYTES_MAX).then(|| STANDARD.decode(rest).ok()).flatten()?;
         let colon = pair.iter().position(|byte| *byte == b':')?;
         pair[colon + 1..].to_vec()

@@ -51,7 +51,7 @@ pub struct StoredToken {
 pub enum TokenCreatorKind {
     /// A caller with the right `admin` for all tenants.
     Operator,
-    /// A caller with the right `admin` for some tenants.
+    /// An administrator who has the right `admin` only for some tenants, and not for all.
     Customer,
     /// The token was stored by a release up to 0.3.0, which did not record the author.
     Unknown,

@@ -38,7 +38,8 @@ pub enum RequiredAccess {
     TenantAdmin,
 }
 
-/// Who may use the operator functions (delete, flush, read the configuration) on a port that requires no tokens.
+/// Which clients may make administrative requests on a port that requires no tokens. Examples are deleting data, flushing and reading the
+/// configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OperatorAccessPolicy {
     /// Only programs on this machine that connect through the loopback interface.
@@ -117,7 +118,8 @@ impl AccessGuard {
         Self::build(Some(tokens), access_for_path, OperatorAccessPolicy::Local, registry)
     }
 
-    /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
+    /// Creates a guard that requires no tokens. Every client may push, query and write settings. `operators` decides which clients may also
+    /// delete data and administer the server.
     pub fn without_tokens(
         operators: OperatorAccessPolicy,
         access_for_path: fn(&str) -> RequiredAccess,
@@ -263,7 +265,8 @@ impl AccessGuard {
             RequiredAccess::Needs(right) if caller.is_some() && right != AccessRight::Admin => {
                 TenantId::parse_list(tenant).iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, right))
             }
-            // A suspended tenant keeps its existing tokens, but may not create new ones.
+            // These paths manage the tokens of the caller's tenants. Refuse the request if one of those tenants is suspended or removed, so
+            // that it cannot create new tokens.
             RequiredAccess::TenantAdmin => {
                 let own = caller.and_then(|caller| find_own_tenants(caller.token.as_ref()?, tenancy));
                 own.into_iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, AccessRight::Admin))
@@ -285,13 +288,15 @@ impl AccessGuard {
         checked.and(admitted)
     }
 
-    /// The name of a refused token, even if it is no longer valid.
+    /// Returns the name of the request's token or signed-in user, so that a refused request can be recorded. It also finds the names of
+    /// tokens that were deleted or revoked, or have expired.
     fn find_name(&self, headers: &HeaderMap) -> Option<Arc<str>> {
         let valid = self.identify(headers, RequiredAccess::AnyToken).map(|identity| identity.name).ok();
         valid.or_else(|| self.find_former_name(&credentials::token(headers).ok()?))
     }
 
-    /// The name of a token that was deleted from the tokens file, or that the admin API has stored, even if it is revoked or expired.
+    /// Returns the name of a token that may no longer be valid. It looks among the tokens that were deleted from the tokens file, and then
+    /// among those that the admin API has stored, including revoked and expired ones.
     fn find_former_name(&self, token: &[u8]) -> Option<Arc<str>> {
         let deleted = self.tokens.as_ref()?.find_deleted(token);
         deleted.or_else(|| Some(self.find_stored(token)?.name))
@@ -344,7 +349,8 @@ impl AccessGuard {
                     .map_err(|_| error)
             }),
             RequiredAccess::Operator => check_operator_scope(with(AccessRight::Admin)?, tenancy),
-            // These admin paths affect the whole process. So the token must have the right `admin` for all tenants.
+            // Paths that need the right `admin` affect the whole process, and so every tenant. The token must therefore have that right for
+            // all tenants.
             RequiredAccess::Needs(AccessRight::Admin) if tenancy == TenancyMode::Multi => {
                 check_operator_scope(with(AccessRight::Admin)?, tenancy)
             }
@@ -409,7 +415,8 @@ impl AccessGuard {
         tokens.identify_user(&user, needed).ok_or_else(none)
     }
 
-    /// Admits every request, except that only operators may use the operator functions.
+    /// Checks a request on a port that requires no tokens. Administrative requests, such as deletes, are admitted only from operators. All
+    /// other requests are admitted.
     fn admit_without_token(
         &self,
         required: RequiredAccess,
@@ -486,8 +493,8 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: TenancyMode) -> Result<
 fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         RequiredAccess::Needs(AccessRight::Push | AccessRight::Query | AccessRight::WriteSettings) => true,
-        // For `delete`, require the tenant `anonymous` only if the token's line names that right explicitly. In the older format of the
-        // tokens file, `admin` implies `delete`, and such a token may delete whichever tenants its line lists.
+        // A token that has the right `delete` itself must also allow the tenant `anonymous`. Tokens in the older format of the tokens file
+        // are exempt. They may delete because they have `admin`, no matter which tenants they list.
         RequiredAccess::Needs(AccessRight::Delete) => identity.grant.rights.has(AccessRight::Delete),
         RequiredAccess::Needs(AccessRight::Admin)
         | RequiredAccess::AnyToken

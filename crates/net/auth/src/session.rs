@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use crate::CookieCipher;
 
 const KEY_SALT: &[u8] = b"flamelake sign-on 1";
-/// Distinguishes a session from a request token.
+/// The prefix of every session string. Sessions and request tokens can both be sent in the `Authorization` header, and this prefix tells
+/// them apart.
 pub(crate) const SESSION_PREFIX: &str = "fls_";
 const SESSION_PURPOSE: &str = "session";
 

@@ -55,7 +55,7 @@ pub struct SignOn {
     is_secure: bool,
     /// The path prefix under which browsers see the server, without a trailing slash.
     path: String,
-    /// Where browsers start a sign-in.
+    /// The URL at which a browser starts a sign-in: `auth.oidc.external-url` followed by `/auth/login`.
     login_url: String,
 }
 
@@ -111,7 +111,8 @@ pub struct CallbackParams {
 }
 
 impl CallbackParams {
-    /// Describes the provider's error. The text has passed through the browser, so its length is limited.
+    /// Builds the message for a sign-in that the identity provider refused. The provider's error text arrives in the URL, where anyone can
+    /// change it. So it is cut to 500 characters, and control characters are removed.
     fn refusal(&self) -> String {
         let text = format!("{} {}", self.error, self.error_description);
         let text: String = text.trim().chars().filter(|char| !char.is_control()).take(500).collect();
@@ -151,7 +152,7 @@ impl SignOn {
         }))
     }
 
-    /// Returns the object that encrypts and decrypts sessions. The access check of each request needs it to read them.
+    /// Returns the cipher for the sessions of signed-in users. The access check needs it to decrypt the session that comes with a request.
     pub fn session_cipher(&self) -> Arc<SignInSessionCipher> {
         Arc::clone(&self.sealer)
     }

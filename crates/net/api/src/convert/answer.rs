@@ -41,8 +41,8 @@ pub struct QueryAnswerChunkAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
-    /// The query's request for call tree nodes, which is needed to decode the result. It includes the call trees, without costs, that the
-    /// querier has cached. The result may refer to those by ID instead of containing them.
+    /// Which call tree nodes the query asked for. Decoding needs this, because it also holds the tree structures (call paths without costs)
+    /// that the querier has cached. The result may refer to such a structure by ID instead of containing it.
     demand: HeaviestNodesRequest,
 }
 
@@ -73,8 +73,10 @@ impl QueryAnswerChunkAssembler {
         Ok(())
     }
 
-    /// Estimates the memory needed to decode the chunks received so far, as six times their size. A call tree node takes about 6 bytes
-    /// encoded, plus 30 bytes decoded. The factor is three if the query accepts complete call trees, which grow less when decoded.
+    /// Estimates the memory needed to decode the chunks received so far, as six times their size. A call tree node takes about 6 bytes when
+    /// encoded and 30 when decoded, and both forms are in memory at once.
+    ///
+    /// If the query accepts complete call trees, the estimate is three times the size, because that encoding grows less when decoded.
     pub fn decoded_bytes_estimate(&self) -> usize {
         self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
     }

@@ -81,7 +81,7 @@ impl TryFrom<v1::HeatmapDots> for HeatmapDotGroup {
     }
 }
 
-/// Returns the id at index `at` of a column, or all zeros if the column was omitted.
+/// Returns the ID at index `at` of a column of concatenated 16-byte IDs, or all zeros if the message omits that column.
 fn id_at(column: &[u8], at: usize) -> [u8; 16] {
     column.as_chunks().0.get(at).copied().unwrap_or_default()
 }

@@ -13,8 +13,8 @@ impl From<&LocalTopK> for v1::Treetop {
     fn from(top: &LocalTopK) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
-        // Extracts one cost from every node into a list. To save space, the list is left empty if all its entries would be 0. For example,
-        // `rests` holds the costs of omitted children, so it is empty for a complete tree.
+        // Builds one column of the message, with one cost per node. To save space, the column is left empty if all its entries would be 0.
+        // For example, the column `rests` holds the cost of each node's omitted children, so it is empty for a complete tree.
         let column = |number: fn(&LocalTopKNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),

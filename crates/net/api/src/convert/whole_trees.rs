@@ -1,5 +1,7 @@
-//! Converts complete call trees, and the querier's conditions for accepting them, to and from the protobuf messages of
-//! `flamelake.query.v1`. Each tree is sent in two parts: its structure without any costs (a "call trie"), and a list of the costs.
+//! Converts complete call trees to and from the protobuf messages of `flamelake.query.v1`. It also converts the part of a query that says
+//! when the querier accepts a complete tree instead of only its costliest nodes.
+//!
+//! Each tree is sent in two parts: its structure without any costs (a "call trie"), and a list of the costs.
 
 use std::sync::Arc;
 

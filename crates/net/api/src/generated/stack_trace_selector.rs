@@ -11,14 +11,14 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::types::v1::{GoPgo, Location};
 
-/// Selects stacks in a request of the public API.
+/// A filter in a request of the public API that selects which stack traces the query includes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct StackTraceSelector {
     /// Selects the stacks that start with these frames, root first. An empty list selects all stacks.
     #[serde(alias = "call_site", skip_serializing_if = "Vec::is_empty")]
     pub call_site: Vec<Location>,
-    /// How to trim the stacks for the Go compiler. If it is set, `call_site` is ignored.
+    /// How to trim the stacks for Go's profile-guided optimisation (PGO). If it is set, `call_site` is ignored.
     #[serde(alias = "go_pgo", skip_serializing_if = "Option::is_none")]
     pub go_pgo: Option<GoPgo>,
     /// The name or number of an unsupported field in the request, if there was one, so that the request can be refused.

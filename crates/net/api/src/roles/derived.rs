@@ -18,14 +18,15 @@ pub struct BlockAboutToLoseProfiles {
     pub max_time_ns: i64,
 }
 
-/// Stored data that is derived from profiles.
+/// A store of data that the server computes from profiles, such as detected regressions or usage counts. It is notified when profiles are
+/// removed, so that it can update or erase that data.
 #[async_trait]
 pub trait DerivedDataStore: Debug + Send + Sync {
     /// Called before profiles are removed from these blocks, while the blocks can still be read. It can be called several times for the
     /// same block.
     async fn before_removal(&self, _tenant: &TenantId, _blocks: &[BlockAboutToLoseProfiles]) {}
 
-    /// Called when the removal has ended, whether or not it has changed the blocks. A crash can prevent this call.
+    /// Called after an attempt to remove profiles from these blocks, whether or not the blocks have changed. A crash can prevent this call.
     async fn after_removal(&self, _tenant: &TenantId, _blocks: &[BlockAboutToLoseProfiles]) {}
 
     /// Removes all stored data that may be derived from the matching profiles. Queries already exclude these profiles when it is called.

@@ -87,8 +87,9 @@ pub trait IngesterQueryApi: Send + Sync {
     /// newer catalog.
     async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
     /// Answers a query on behalf of the unresponsive ingester named `missing`, by reading that ingester's write-ahead log from the bucket.
-    /// Fails with `failed_precondition` if the request is based on an outdated list of blocks. That includes the case that more of the log
-    /// is in blocks than `request.watermarks` states.
+    ///
+    /// Fails with `failed_precondition` if the request is based on an outdated list of blocks. For example, `request.watermarks` says that
+    /// the log is stored in blocks up to position 5, but it is by now stored up to position 7.
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
 }
 
@@ -97,8 +98,8 @@ pub trait IngesterQueryApi: Send + Sync {
 pub trait IngesterAdminApi: Send + Sync {
     /// Writes the in-memory rows of one tenant, or of all tenants, into blocks and commits them.
     ///
-    /// Flushing a single tenant also repairs its catalog (its list of blocks). The catalog should have entries saying that this ingester
-    /// holds rows of the tenant, and lost entries are restored.
+    /// Flushing a single tenant also repairs its catalog (its list of blocks). The catalog records which ingesters hold rows of the tenant.
+    /// If such a record for this ingester was lost, the flush restores it.
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError>;
     /// Flushes all tenants and deletes the parts of the write-ahead log that blocks now cover. Fails if the log still holds data that was
     /// acknowledged before the call.
@@ -171,7 +172,8 @@ pub trait IngestersForQueries: Send + Sync {
     async fn is_reachable(&self, _name: &str) -> bool {
         true
     }
-    /// Returns true if other ingesters would recover this ingester's rows after its loss. A query then waits for the recovery.
+    /// Whether other ingesters would recover the rows of the named ingester if it were lost for good. If so, a query that cannot reach it
+    /// waits for that recovery.
     fn is_recoverable(&self, _name: &str) -> bool {
         false
     }

@@ -9,11 +9,11 @@ use serde::de::DeserializeOwned;
 /// The subject of a broadcast request, which determines the members that receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BroadcastTopic {
-    /// The list of tenants and tokens that the admin API manages, and the usage counters. Sent to all processes.
+    /// Requests about the tenants and tokens that the admin API manages, and about usage counters. Sent to all processes.
     Admin = 1,
-    /// Statistics about pushes: which were refused, their costs, and the cardinality of their labels. Sent to distributors.
+    /// Requests for statistics about pushes: which were refused, their costs, and the cardinality of their labels. Sent to distributors.
     Pushes = 2,
-    /// The stored size of each tenant. Sent to compactors.
+    /// Requests for the total size of each tenant's stored blocks. Sent to compactors.
     StoredBytes = 3,
 }
 

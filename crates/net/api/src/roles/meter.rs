@@ -1,5 +1,5 @@
-//! Counts the usage, such as pushes and queries, of each tenant and service for today and yesterday (docs/design/admin.md#usage). Each
-//! component of this process, such as the distributor, counts separately.
+//! Counts the usage, such as pushes and queries, of each tenant and service for today and yesterday (docs/design/admin.md#usage). The
+//! distributor and the querier each keep their own counters, even when they run in one process.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +23,8 @@ const ENTRIES_MAX: usize = 50_000;
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
-/// The usage counters of one day, by tenant and service. A tenant's key is its [`TenantLife`]: its name and the number of its life, such as
-/// `acme@1`. A tenant that was removed and created again is therefore counted separately.
+/// The usage counters of one day, by tenant and service. The outer key is a [`TenantLife`] as text: `acme` for the first tenant of that
+/// name, or `acme@1` after it was removed and created again. The old and the new tenant are therefore counted separately.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, ServiceUsageCounters>>);
 
@@ -84,7 +84,7 @@ impl UsageMeter {
         }
     }
 
-    /// Truncates a service name to the length under which it is counted.
+    /// Truncates a service name to at most 256 bytes, as it is stored in the usage counters.
     pub fn truncate_service_name(service: &str) -> &str {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }

@@ -11,7 +11,7 @@ use flamelake_model::{StatusError, TenantId};
 /// The store of the user-defined rules that say which stack frames are a service's own code.
 #[async_trait]
 pub trait OwnCodeRuleStore: Send + Sync {
-    /// Returns a tenant's rules about own code and libraries, by service name. A change that was made through another process can take some
-    /// seconds to appear.
+    /// Returns the rules with which a tenant classifies stack frames as its own code or as library code, by service name. A change that was
+    /// made through another server process can take some seconds to appear.
     async fn corrections(&self, tenant: &TenantId) -> Result<Arc<BTreeMap<String, StackFilter>>, StatusError>;
 }

@@ -1,6 +1,7 @@
-//! Interfaces for queries that the server starts itself: for recording rules, for findings, and for asynchronous requests whose result the
-//! client fetches later. The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants
-//! apply.
+//! Interfaces for queries that the server starts itself. They serve recording rules, the automatic search for problems such as regressions
+//! ("findings"), and asynchronous requests whose result the client fetches later.
+//!
+//! The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
 use flamelake_model::coverage::PushTimesAndSums;
@@ -92,8 +93,8 @@ pub enum QueryPriority {
     Background,
 }
 
-/// Runs queries with exact results, for the server components that analyse profiles themselves. The caller must keep time ranges within the
-/// retention period.
+/// Runs queries for the server components that analyse profiles themselves, such as the search for regressions. The results are exact. The
+/// caller must keep time ranges within the retention period.
 #[async_trait]
 pub trait ProfileQueryRunner: TimeWindowTotalsReader {
     /// Returns the merged result of a query. It fails if any data could not be read.

@@ -30,7 +30,7 @@ pub trait StoreGatewayApi: Send + Sync {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError>;
 }
 
-/// The store-gateways of a cluster, according to the ring at this moment.
+/// Finds the store-gateways that can serve a block, using the cluster's current hash ring.
 #[async_trait]
 pub trait StoreGatewayLocator: Send + Sync {
     /// Returns the store-gateways that can serve a block, starting with the one to which the block is assigned. Empty if the cluster has no
