@@ -8,8 +8,8 @@ use futures::future::join_all;
 
 use crate::Compactor;
 
-/// Returns the ids and time ranges of blocks that are about to be removed, for the component that counts each tenant's usage. Blocks of
-/// hourly sums are left out, because their profiles were counted when they became sums.
+/// Returns the ids and time ranges of blocks that are about to be removed, so that their profiles can still be counted for the tenant's
+/// usage. Blocks that hold only one sum per hour are left out, because their profiles were counted before the sums replaced them.
 pub(crate) fn describe_blocks_to_remove<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
 ) -> Vec<BlockAboutToLoseProfiles> {

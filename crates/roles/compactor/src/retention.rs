@@ -20,8 +20,8 @@ use crate::Compactor;
 use crate::agenda::CatalogSummary;
 use crate::removals::describe_blocks_to_remove;
 
-/// Operators are alerted if a large part of a tenant's history expires at once. The value 10 means more than a tenth. The part is measured
-/// in time, not in bytes, because a year of hourly sums can be smaller than a day of profiles.
+/// Operators are alerted if a large part of a tenant's history expires at once: 10 means more than a tenth. The part is measured in hours
+/// covered, not in bytes. Old profiles may be reduced to one sum per hour, so an old year can be smaller than a recent day.
 const SUDDEN_SHARE: u32 = 10;
 /// Operators are alerted if more than this duration of a tenant's history expires at once. A single block never spans two weeks, so
 /// normal expiry does not trigger the alert.

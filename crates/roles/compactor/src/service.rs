@@ -39,7 +39,7 @@ pub struct CompactorDeps {
     pub catalog: Arc<CatalogStore>,
     /// Decides which tenants this process works for.
     pub ownership: Arc<dyn TenantOwnership>,
-    /// The ingesters, which may hold rows that are not in blocks yet. A delete involves all of them.
+    /// The ingesters. A request to delete profiles must reach all of them, because they may hold matching rows that are not in blocks yet.
     pub ingesters: Arc<dyn IngestersForDeletes>,
     /// Provides each tenant's retention.
     pub limits: Arc<dyn LimitsSource>,
@@ -68,9 +68,9 @@ pub struct Compactor {
     pub(crate) stored_bytes_max: Option<u64>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
     pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
-    /// The blocks that have waited long enough to become hourly sums, the oldest first.
+    /// For each tenant, the blocks whose profiles are due to be replaced by one sum per hour, oldest first.
     pub(crate) summable: Mutex<BTreeMap<TenantId, Vec<Ulid>>>,
-    /// The tenants for which this process has accepted a delete since the last round.
+    /// The tenants for which this process has accepted a request to delete profiles since it last processed such requests.
     pub(crate) new_delete_tenants: Mutex<BTreeSet<TenantId>>,
     pub(crate) delete_accepted: Notify,
     pub(crate) active_merges: ActiveMerges,
@@ -195,7 +195,8 @@ impl Compactor {
         self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
         self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
         self.metrics.sudden_expiries.set(findings.sudden_expiries);
-        // Update the gauges here too. If merging falls behind, its round ends late, just when the gauges matter most.
+        // Update the block gauges after cleanup as well as after merging. When merging falls behind, its rounds take long, so the gauges
+        // would be outdated just when they matter most.
         self.update_block_gauges();
         let now_ns = self.deps.clock.unix_nanos();
         self.metrics.record_round_end("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
@@ -223,7 +224,7 @@ impl Compactor {
             let of_singles = self.find_summable_blocks(tenant, &state).await?;
             if let Err(error) = Box::pin(self.sum_on_full_disk(tenant)).await {
                 self.metrics.cleanup_failures_total.inc();
-                warn!(%tenant, error = &error as &dyn std::error::Error, "cannot shrink old profiles to one sum per hour, because the disk is nearly full: free some space, or enlarge the disk");
+                warn!(%tenant, error = &error as &dyn std::error::Error, "the disk is nearly full, and replacing old profiles with one sum per hour to make room has failed: free some space, or enlarge the disk");
             }
             let waits = [GracePeriodCondition::Expired, GracePeriodCondition::Summable]
                 .map(|condition| self.deps.catalog.has_pending_grace_periods(tenant, condition));
@@ -265,8 +266,9 @@ impl Compactor {
     /// Deletes the tenant's unused files. Returns the number of stored blocks that need an operator's decision, because neither deleting
     /// them nor adding them to the catalog is safe.
     async fn sweep(&self, tenant: &TenantId, before: &CatalogSummary) -> Result<usize, CatalogError> {
-        // The list of live blocks for SQL engines must stop naming a block before its files are destroyed. Write the list again even if
-        // this process has already done so. The tenant's previous compactor may have overwritten it with an older list.
+        // External SQL engines read a published list of the tenant's current blocks. Update that list before destroying any files, so that
+        // it does not name a destroyed block. Do so even if this process has already published it, because the tenant's previous compactor
+        // may have overwritten it with an older list.
         if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
             self.agenda.set_published(tenant, None);
             self.publish_live_blocks(tenant, before).await;
@@ -284,8 +286,8 @@ impl Compactor {
             }
         }
         let ingesters = self.deps.ingesters.all_ingesters();
-        // An empty list means that this process has not read the ring (the cluster's member list) yet. Every ingester would then seem to
-        // have left.
+        // Remove the ingesters that have left the cluster from the tenant's catalog. Skip this if the list is empty, which means that this
+        // process has not read the cluster's member list yet. Otherwise every ingester would seem to have left.
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
             let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();

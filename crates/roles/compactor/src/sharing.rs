@@ -64,7 +64,8 @@ impl Compactor {
         Ok(())
     }
 
-    /// Returns the first of the tasks that this process should run.
+    /// Picks the next merge task that this process should run, if any. If several compactors share the tenant's merges, it prefers the
+    /// first task that is assigned to this one.
     pub(crate) fn pick_own_task(&self, tenant: &TenantId, mut tasks: Vec<MergeTask>) -> Option<MergeTask> {
         let mut shared = self.shared.0.lock();
         let (Some(wait), Some(seat)) = (shared.get_mut(tenant), self.deps.ownership.seat()) else {

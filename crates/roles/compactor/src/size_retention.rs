@@ -24,11 +24,13 @@ const POLL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
 const TRIES_BEFORE_SKIPPING: u32 = 3;
-/// The stored size is measured again each time a 64th of `compactor.retention-size` has been written. This constant is that divisor. The
-/// same amount is also kept free as a margin.
+/// Sets how often the stored size is measured: 64 means each time 1/64 of `compactor.retention-size` has been written. The same fraction of
+/// the limit is kept free as a margin.
 const STEPS: u64 = 64;
-/// A merged block may hold at most a tenth of `compactor.retention-size`, because a block can only be destroyed as a whole. This constant
-/// is that divisor. The newest blocks, up to a tenth of the limit in total, are not destroyed unless they have expired.
+/// Limits the size of a merged block: 10 means at most a tenth of `compactor.retention-size`. A block can only be destroyed as a whole, so
+/// a larger one would remove too much history at once.
+///
+/// The newest blocks, up to the same fraction of the limit in total, are not destroyed unless they have expired.
 const SLICES: u64 = 10;
 /// File systems allocate space in units of this size.
 const PAGE_BYTES: u64 = 4096;
@@ -194,9 +196,9 @@ impl Compactor {
     }
 }
 
-/// Chooses blocks to destroy, with a total of at least `excess` bytes: expired blocks first, then the oldest. Unexpired blocks are spared
-/// once only `kept_bytes` would remain. Otherwise other files that fill the storage, such as uploaded binaries, could displace even the
-/// newest profiles.
+/// Chooses blocks to destroy in order to free `excess` bytes: expired blocks first, then the oldest. It stops early if destroying an
+/// unexpired block would leave less than `kept_bytes` of blocks. Otherwise other files that fill the storage, such as uploaded binaries,
+/// could displace even the newest profiles.
 fn choose_oldest(mut candidates: Vec<Candidate>, mut excess: u64, kept_bytes: u64) -> Vec<Candidate> {
     candidates.sort_by_key(|candidate| (!candidate.is_expired, candidate.newest_ns, candidate.block));
     let mut left: u64 = candidates.iter().map(|candidate| candidate.bytes).sum();

@@ -11,8 +11,8 @@ use crate::Compactor;
 use crate::agenda::CatalogSummary;
 
 impl Compactor {
-    /// Returns the sorted tenants that this compactor is responsible for. For all other tenants, it drops their schedule, and stops
-    /// counting the grace periods of their expired blocks.
+    /// Returns the tenants that this compactor is responsible for, sorted by name. It also forgets the scheduled work of all other tenants,
+    /// and stops the timers that delay the removal of their expired blocks.
     pub(crate) async fn owned_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let all = self.deps.catalog.tenants().await?;
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));

@@ -90,7 +90,7 @@ pub(crate) enum Admission {
 pub(crate) struct ActiveSeries {
     clock: SharedClock,
     tenants: PerTenant<TenantSeries>,
-    /// When idle tenants were last removed. Time is counted in periods of five minutes, and this is the number of that period.
+    /// The number of the five-minute counting period in which the state of idle tenants was last freed.
     swept: AtomicU64,
 }
 

@@ -31,8 +31,9 @@ const CUMULATIVE: &str = "the profile declares cumulative values, but the server
 /// so the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
     let is_known = |kind: &&String| is_snapshot_type(&format!("{name}:{kind}"));
-    // A client may declare that all sample types of a profile are to be averaged over time. Ignore that if the server already knows some of
-    // the types as averaged. In a Go heap profile, for example, the memory in use is averaged, but the allocations must still be added up.
+    // A client may declare that queries should average all sample types of a profile over time. Ignore that declaration if the server
+    // averages one of the types by default. In a Go heap profile, for example, the memory in use is averaged by default, but the
+    // allocations must still be added up.
     let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
     // Check whether the client has declared this sample type. Also try the declared name with underscores for dashes, because the sample
     // types of .NET profiles are renamed in that way.

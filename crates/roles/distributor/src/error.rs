@@ -1,4 +1,5 @@
-//! Why a profile or a whole push was refused, and the reason under which it is counted (docs/compatibility/ingest.md#refusals).
+//! The errors that refuse a profile or a whole push, and the reasons under which the metrics count discarded profiles
+//! (docs/compatibility/ingest.md#refusals).
 
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_pprof::{DecodeError, RejectReason};

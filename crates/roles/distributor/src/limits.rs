@@ -12,7 +12,7 @@ use crate::rate_limit::Rate;
 
 const MIB: f64 = 1_048_576.0;
 
-/// The limits that apply to a push. A value of 0 means no limit, except in the field `labels`.
+/// The limits that apply to a push. A value of 0 means no limit. The limits in `labels` are the exception: there, 0 is an ordinary maximum.
 #[derive(Clone, Debug)]
 pub(crate) struct PushLimits {
     pub(crate) rate: Rate,
@@ -88,7 +88,7 @@ pub(crate) fn decode_limits(limits: &Limits) -> DecodeLimits {
     DecodeLimits {
         bytes_max: or_all(PushLimits::from(limits).profile_bytes_max(), ALL).min(ALL),
         samples_max: or_all(limits.max_profile_stacktrace_samples, ALL),
-        // Stacks that are too deep are truncated later, in the validation that all formats share.
+        // Do not limit the stack depth while decoding. The validation that all formats share truncates deep stacks later.
         depth_max: ALL,
         name_bytes_max: or_all(limits.max_profile_symbol_value_length, ALL),
         body_bytes_max: or_all(body_bytes_max, ALL).min(ALL),

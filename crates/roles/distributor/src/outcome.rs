@@ -1,5 +1,5 @@
-//! The outcome of processing a profile. This module records it in metrics, `/api/v1/discarded`, costs and usage groups. Most refusals of a
-//! whole request are recorded where they occur instead.
+//! Records the outcome of processing each profile in the metrics, in `/api/v1/discarded`, and in the totals per service and per usage
+//! group. Most refusals of a whole request are recorded by the code that refuses it, not here.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -47,7 +47,8 @@ impl<E: Into<PushError>> From<E> for NotStored {
 /// Measurements that the processing steps collect for one profile, whether or not it is stored. They are added to the metrics at the end.
 #[derive(Debug, Default)]
 pub(crate) struct ProfileStats {
-    /// The size of the profile as it was sent. After decompression, it is replaced by the uncompressed size including labels.
+    /// The size of the profile in bytes. It starts as the size that the client sent, and becomes the uncompressed size including labels
+    /// after decompression.
     pub(crate) bytes: u64,
     /// Whether the profile counts as received in the metrics. It does if it could be decompressed, and its request is within the size
     /// limit.
@@ -62,7 +63,8 @@ pub(crate) struct ProfileStats {
 }
 
 impl ProfileStats {
-    /// Adds the measurements to the metrics. For a profile that is sent to an ingester, `outcome` has its number of samples.
+    /// Adds one profile's measurements to the metrics. `outcome` is the number of samples that go to an ingester, or the reason why the
+    /// profile is not stored.
     pub(crate) fn count(
         self,
         metrics: &Metrics,

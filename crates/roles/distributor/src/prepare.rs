@@ -154,7 +154,7 @@ struct Pipeline<'a> {
 }
 
 impl Pipeline<'_> {
-    /// The first half of the steps: decodes the profile, and checks whether it may be stored.
+    /// Runs the first processing steps on a profile: decodes it, and checks whether it may be stored.
     fn admit(&mut self, content: ProfileContent) -> Result<AdmittedProfile, NotStored> {
         // Compute the content hash and the size estimate first. Both need the bytes as the client sent them, and `unpack` consumes those
         // bytes.
@@ -169,7 +169,8 @@ impl Pipeline<'_> {
         Ok(AdmittedProfile { time_ns, decision, language })
     }
 
-    /// The second half of the steps: repairs and normalises an admitted profile, and encodes it for the ingesters.
+    /// Runs the remaining processing steps on a profile that has passed the admission checks: repairs it, normalises it, and encodes it for
+    /// the ingesters.
     fn convert(&mut self, admitted: &AdmittedProfile) -> Result<PreparedProfile, NotStored> {
         let AdmittedProfile { time_ns, decision, language } = admitted;
         self.decoder.repair_profiler_quirks(*language, &self.job.labels);
@@ -180,7 +181,8 @@ impl Pipeline<'_> {
         self.store(samples, decision, *time_ns).map_err(|why| if samples == 0 { NotStored::Empty } else { why })
     }
 
-    /// The last steps of the conversion, which encode the remaining samples for the ingesters.
+    /// Splits a normalised profile into series, checks their labels and the series limits, and encodes the result. It does not send
+    /// anything to an ingester.
     fn store(
         &mut self,
         samples: usize,

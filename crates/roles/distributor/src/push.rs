@@ -32,8 +32,8 @@ use crate::{Distributor, PushBatch, PushSeries, UnvalidatedProfile};
 /// times the timeout.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
-/// The service of the request's first profile. If the limit on stored bytes or on bytes in flight refuses the request, `/api/v1/discarded`
-/// lists it under this service.
+/// Returns the service name of the request's first profile. `/api/v1/discarded` lists the whole request under this service if it exceeds
+/// the limit on stored bytes or on bytes in flight.
 fn service_of(jobs: &[ProfileJob]) -> &str {
     jobs.first().map_or("", |job| refusals::service_name(&job.labels))
 }

@@ -13,7 +13,8 @@ use crate::distributors::DistributorCount;
 /// When this many tenants have a token bucket, the buckets of idle tenants are removed.
 const TENANTS_MAX: usize = 10_000;
 
-/// The token buckets of all tenants on this distributor. Each call passes the limits, so a change takes effect immediately.
+/// The token buckets of all tenants on this distributor. The caller supplies the tenant's rate limit with every call, so a changed limit
+/// takes effect immediately.
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     clock: SharedClock,
@@ -29,7 +30,8 @@ struct Bucket {
     /// are larger than the bucket are refused.
     owed: f64,
     at: Duration,
-    /// The limit of the tenant's last request. It decides whether the bucket is idle when another tenant's request needs room.
+    /// The rate limit that applied to the tenant's last request. It is stored so that the cleanup of idle buckets, which runs during
+    /// another tenant's request, can compute this bucket's refill.
     rate: Rate,
 }
 

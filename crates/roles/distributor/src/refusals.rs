@@ -105,7 +105,8 @@ impl Refusals {
                 }
             });
         }
-        // The removed entries are freed here, after the shared lock is released.
+        // `_removed` holds the refusals of a tenant that was evicted to make room. Binding it to a variable means that it is freed only
+        // after the shared lock is released.
         let (kept, _removed) = self.tenants.lock().touch(&self.lives.current(tenant));
         let mut kept = kept.lock();
         // An entry with 0 profiles only notes that a part of a profile was dropped. Such a note tends to recur with every push, so keep

@@ -73,8 +73,10 @@ impl PushReport {
         Err(RpcError { status: StatusError::new(code, self.message()), retry_after })
     }
 
-    /// Like [`PushReport::into_result`], but succeeds if some profiles were stored and all others were refused permanently. It then returns
-    /// the number of refused profiles and the error message.
+    /// Converts the report into a result that allows partial success. Returns `Ok(None)` if no profile failed.
+    ///
+    /// If some profiles were stored and all others were refused permanently, it returns the number of refused profiles and the error
+    /// message. Otherwise it fails like [`PushReport::into_result`].
     pub(crate) fn into_partial_result(self) -> Result<Option<(usize, String)>, RpcError> {
         let is_refused =
             |error: &PushError| error.discard_reason().is_some() || error.code() == ErrorCode::InvalidArgument;

@@ -17,7 +17,7 @@ use crate::usage::UsageRules;
 /// One profile of a request, not yet decoded.
 #[derive(Clone, Debug)]
 pub(crate) struct ProfileJob {
-    /// Index of its series in the request.
+    /// The index of the profile's series in the push request.
     pub(crate) series: usize,
     /// The client's id for the profile.
     pub(crate) id: String,

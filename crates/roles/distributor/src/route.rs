@@ -61,7 +61,7 @@ type Outcome = Result<(), StatusError>;
 
 /// An encoded profile (a frame) that has no final outcome yet.
 struct PendingFrame {
-    /// The index of the frame in the request.
+    /// The position of this encoded profile in the append request.
     at: usize,
     frame: Bytes,
     candidates: Arc<[ClusterMemberHandle<dyn IngesterAppendApi>]>,
@@ -144,8 +144,8 @@ impl IngesterRouter {
                 tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
             let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
             let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
-            // The service is spread over `shards` ingesters. Look up a few more, so that each of them is followed by enough fallbacks in
-            // the list.
+            // The service is spread over `shards` ingesters. Look up `INGESTERS_MAX - 1` more, so that even the last of the service's
+            // ingesters has enough fallbacks after it in the list.
             let candidates =
                 known.entry((service, tenant_shards, shards)).or_insert_with_key(|(service, ..)| Candidates {
                     members: self

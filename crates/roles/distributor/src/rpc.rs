@@ -23,7 +23,8 @@ const EXPORTS: [&str; 3] = [
     "/otlp/v1development/profiles",
 ];
 
-/// Adds the distributor's methods. Their bodies are bounded by `body_bytes_max`, before and after decompression.
+/// Registers the RPC methods that accept profiles: `Push` and the OTLP export. Their request bodies are limited to `body_bytes_max`, both
+/// before and after decompression.
 pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max: usize) -> RpcRouter {
     let push = Arc::clone(&distributor);
     let router = router
@@ -32,7 +33,8 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
             async move {
                 let tenant = context.tenants.single_tenant_for_write()?;
                 let batch = PushBatch::from(request);
-                // Unlike OTLP, this response has no field for a warning, so the returned text is not used.
+                // Record the services that send cumulative values. Ignore the returned warning for the client, because `PushResponse` has
+                // no field for it, unlike the OTLP response.
                 report_cumulative(&distributor.metrics, tenant, &batch.series);
                 distributor.push(tenant, batch).await?;
                 Ok(PushResponse {})
@@ -59,7 +61,7 @@ async fn export(
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
     let is_newest = otlp::has_version_header(&context.headers);
-    // The blocking thread does not inherit the record of the request's memory use, so pass it along.
+    // Pass the account that tracks this request's memory use to the blocking thread, which does not inherit it.
     let memory = RequestMemoryAccount::current();
     let batch = flamelake_runtime::spawn_blocking(move || {
         memory.set_current_for_closure(|| otlp::decode_batch(&request, is_newest, now_ns))

@@ -66,7 +66,8 @@ impl Distributor {
         let series = Arc::new(ActiveSeries::new(Arc::clone(&clock), limits.lives()));
         let preparer = Preparer::new(limiter, Arc::clone(&series), Arc::clone(&clock), metrics.clone());
         let workers = Workers::new(config.decode_threads, preparer, source_maps);
-        // Without a limit, set the gauge to the maximum instead of 0, because an alert divides by it.
+        // If `distributor.inflight-bytes-max` is 0 (no limit), export the limit as `i64::MAX` instead of 0, because an alert divides by
+        // this gauge.
         let limit = i64::try_from(config.inflight_bytes_max.0).ok().filter(|max| *max > 0);
         metrics.counters.inflight_bytes_max.set(limit.unwrap_or(i64::MAX));
         let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.counters.inflight_bytes.clone());

@@ -1,10 +1,10 @@
-//! The ingester's write path. A push goes through these steps:
+//! The ingester's write path. For each push, the ingester does the following:
 //!
 //! - It makes sure that the tenant's catalog directs queries to this ingester. That catalog entry is called a *mark* (see `marks.rs`).
-//! - It reserves memory, and profiles that were already stored are dropped.
-//! - It is written to the write-ahead log, added to the rows in memory, and acknowledged.
+//! - It reserves memory, and drops the profiles that it has already stored.
+//! - It writes the other profiles to the write-ahead log, adds them to the rows in memory, and acknowledges the push.
 //!
-//! A log is *sealed* when another process has closed it permanently, in order to recover its rows.
+//! Another process may close the log permanently, in order to recover its rows. Such a log is called *sealed*.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,14 +40,14 @@ struct AppendResult {
     sealed: Option<String>,
 }
 
-/// The profile frames of a request that must be written to the log. Duplicates are not included.
+/// The encoded profiles of a request that must be written to the write-ahead log. Duplicates are not included.
 struct Batch {
     tenant: TenantId,
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
-    /// The write-ahead log to write to. It is chosen first, because `mark`, the catalog entry that directs queries to this ingester, must
-    /// name this log.
+    /// The write-ahead log to write to. It is chosen before the write, because the tenant's catalog must first get an entry (`mark`) that
+    /// names this log. That entry directs queries to this ingester.
     journal: Result<Arc<Journal>, IngesterError>,
     mark: Option<MarkGuard>,
     _reservation: Reservation,
@@ -142,11 +142,11 @@ fn trace_until_flushed(shared: &IngesterState, tenant: &TenantId) {
 
 /// The deduplication result for one encoded profile (frame) of a request, which determines where its outcome comes from.
 enum FrameState {
-    /// The frame is new, and gets the outcome of this request's write.
+    /// The encoded profile is not a retry. This request writes it, and it gets the outcome of that write.
     First,
-    /// The outcome is already known: the frame is invalid, or was stored earlier.
+    /// The outcome is already known: the encoded profile is invalid, or was stored earlier.
     Settled(Outcome),
-    /// Another request is writing the same frame right now. This frame gets the outcome of that write.
+    /// Another request is writing the same profile right now. This copy gets the outcome of that write.
     Retry(tokio::sync::watch::Receiver<Option<Outcome>>),
 }
 
@@ -199,8 +199,8 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
                 .map_err(IngesterError::from),
             Err(error) => Err(error),
         };
-        // The rows are now in memory, or the write has failed. So release the guard that kept the catalog entry which directs the tenant's
-        // queries to this ingester (its mark).
+        // Release the guard that keeps this ingester listed in the tenant's catalog, where queries look for it. The guard is no longer
+        // needed, because the rows are now in memory or the write has failed.
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

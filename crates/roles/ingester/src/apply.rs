@@ -44,10 +44,10 @@ pub(crate) struct AppliedEpoch {
 }
 
 impl AppliedEpoch {
-    /// Returns the last log segment up to `seq` that has rows. The log may be deleted only up to that segment.
+    /// Returns the number of the last log segment, at most `seq`, that has rows. The log may be deleted only up to that segment.
     ///
-    /// Later, empty segments must stay, because no tenant's catalog records them as stored in blocks. If they were missing, a replay would
-    /// report the log as damaged.
+    /// The empty segments after it must stay. No tenant's catalog says that they are in blocks, so a replay would report the log as damaged
+    /// if they were missing.
     pub(crate) fn last_segment_with_rows(&self, seq: u64) -> u64 {
         (0..=seq).rev().find(|seq| !self.empty.contains(seq)).unwrap_or(0)
     }

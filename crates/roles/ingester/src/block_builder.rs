@@ -1,4 +1,5 @@
-//! Builds blocks from the profile frames of a write-ahead log, without running an ingester. Backups use it for rows that are only in logs.
+//! Builds blocks from the profiles in a write-ahead log, without running an ingester. Backups use it for rows that are not in any block
+//! yet.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -18,7 +19,8 @@ use crate::head::generation::AppendBuffers;
 use crate::head::memory::MemoryAccount;
 use crate::head::{Head, TenantHead};
 
-/// Collects one tenant's logged profile frames in memory and encodes them as blocks. All methods are CPU-bound.
+/// Builds blocks from the profiles that one tenant has in write-ahead logs. It collects the profiles in memory until the caller asks for
+/// the blocks. All methods are CPU-bound.
 #[derive(Debug)]
 pub struct BlockBuilder {
     head: Head,

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 /// tenant is erased and its name is used again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct DedupKey {
-    /// A hash of the tenant alone.
+    /// A hash of only the tenant's name, used to group the deduplication keys by tenant.
     tenant: u32,
     profile: [u8; 16],
 }
@@ -75,9 +75,9 @@ struct Inner {
 struct StoredKeys {
     /// Each tenant's keys with the monotonic time at which they were stored, oldest first. No queue is empty.
     by_tenant: HashMap<u32, VecDeque<(Duration, DedupKey)>, foldhash::fast::RandomState>,
-    /// The tenants by the time of their oldest key.
+    /// Pairs of the time of a tenant's oldest deduplication key and the tenant's hash. The ordering finds the key that expires next.
     by_age: BTreeSet<(Duration, u32)>,
-    /// The tenants by their number of keys.
+    /// Pairs of a tenant's number of deduplication keys and the tenant's hash. The ordering finds the tenant with the most keys.
     by_count: BTreeSet<(usize, u32)>,
     count: usize,
 }
@@ -140,7 +140,8 @@ impl DedupWindow {
         }
     }
 
-    /// Records a key that was read from a log or a block. Returns `false` if the key was already known, so its row is a duplicate.
+    /// Records the deduplication key of a profile that was read from a write-ahead log or a block. Returns `false` if the key was already
+    /// known, which means that the profile is a duplicate.
     pub(crate) fn restore(&self, key: DedupKey, now: Duration) -> bool {
         let mut inner = self.inner.lock();
         if inner.entries.insert(key, Entry::Stored).is_some() {

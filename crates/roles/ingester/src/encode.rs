@@ -46,8 +46,11 @@ pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) 
         .collect()
 }
 
-/// The in-memory rows of one service that are not yet in any block: those from the log segments after `above`. Earlier rows may be in
-/// memory too. They are skipped if another ingester's recovery or a catalog repair has already put them into blocks.
+/// The in-memory rows of one service that are not yet in any block. They come from the write-ahead log segments with a number greater than
+/// `above`.
+///
+/// Rows of earlier segments may still be in memory, but are skipped. A recovery by another ingester, or a catalog repair, has already put
+/// them into blocks.
 #[derive(Clone, Copy)]
 struct UncoveredRows<'a> {
     head: &'a PartitionHead,
@@ -66,7 +69,7 @@ fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> V
     by_service.into_values().flat_map(|heads| group_by_symbols(&heads)).collect()
 }
 
-/// Groups rows by symbol table. Rows can share a partition only if their stack ids refer to the same table.
+/// Groups rows by symbol table. Each group becomes one partition (a section of a block), whose stack ids must all refer to the same table.
 fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a>>> {
     let mut groups: Vec<Vec<UncoveredRows<'a>>> = Vec::new();
     for rows in heads {

@@ -20,8 +20,9 @@ const CUTS_MAX: u64 = 15;
 /// table, so shorter ranges would hardly give smaller blocks.
 const PARTS_PER_WINDOW_MAX: i64 = 128;
 
-/// Plans the tasks that divide blocks which span several days into one block per day. A block is divided only after its first day has
-/// ended. Such blocks are removed from `blocks`. Also returns the ranges of day numbers that will get new blocks.
+/// Plans the tasks that divide each multi-day block into one block per day, and removes the planned blocks from `blocks`. A block is
+/// divided only after its first day has ended. Returns the tasks, and the ranges of days (counted from the Unix epoch) that will get new
+/// blocks.
 pub(super) fn take_across_days(
     blocks: &mut Vec<&BlockMeta>,
     limits: &MergePlanLimits,
@@ -37,8 +38,8 @@ pub(super) fn take_across_days(
         let days = windows_of(block, day_ns);
         let mut task =
             MergeTask { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
-        // The task will write a new block for the first day. If that day's existing blocks are small, merge them into the new block right
-        // away, instead of in a separate job.
+        // The task splits a multi-day block into one block per day. If the other blocks of its first day are small, merge them into that
+        // day's new block now, to save a separate job.
         let position = |day: i64| blocks.partition_point(|other| other.min_time_ns.div_euclid(day_ns) < day);
         let first_day = &blocks[position(*days.start())..position(days.start() + 1)];
         let is_free = |other: &&BlockMeta| other.shard == block.shard && !taken.contains(&other.ulid);
@@ -59,9 +60,9 @@ pub(super) fn take_across_days(
 /// Plans the tasks that divide blocks at the boundaries of the short merge windows (`compactor.first-window`), and removes these blocks
 /// from `blocks`.
 ///
-/// A block is divided if it begins in an earlier window, and overlaps another ingester's block there. The two blocks may hold the same
-/// retried profile. Without the division, that duplicate would stay until the whole day is merged. So this applies only to days that have
-/// not ended.
+/// A block is divided if it spans several windows, and overlaps another ingester's block in one of the earlier windows. The two blocks may
+/// hold the same retried profile, and the division lets a merge drop the duplicate early. Days that have ended are skipped, because the
+/// merge of the whole day drops their duplicates.
 pub(super) fn take_across_windows(
     blocks: &mut Vec<&BlockMeta>,
     limits: &MergePlanLimits,

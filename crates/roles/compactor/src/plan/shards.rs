@@ -1,4 +1,5 @@
-//! Plans merges and splits for a catalog of format 2 (docs/design/shards.md#merging).
+//! Plans merges and splits for tenants whose blocks can be divided by service, which requires catalog format 2
+//! (docs/design/shards.md#merging).
 //!
 //! A *shard* is a subset of the tenant's services, and a *window* is a fixed period whose blocks are merged together. The amount of data in
 //! a window determines its number of shards. Blocks that cover more than one of these shards are split. Then the blocks of each shard are
@@ -14,8 +15,8 @@ use flamelake_catalog::is_non_final_block_of_flush;
 
 use super::{BlocksToMerge, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns, weeks};
 
-/// Limits how many blocks a job may write when it divides blocks by service. The limit is a power of two: 4 bits allow 16 blocks. With
-/// more, the blocks would be so small that their requests to the bucket would cost more than dividing in two steps.
+/// Maximum number of hash bits that one job adds when it divides blocks by service. With 4 bits, a job writes at most 16 blocks. Writing
+/// more and smaller blocks would cost more in bucket requests than dividing in two steps.
 const SPLIT_BITS_MAX: u8 = 4;
 /// Some older blocks lack the precomputed sums that speed up queries, and are rewritten to add them. This is the maximum number of such
 /// rewrites in one merge plan.
@@ -83,7 +84,8 @@ pub fn plan_sharded_merges<'a>(
     tasks
 }
 
-/// Returns the Unix time in nanoseconds after `now_ns` until which the plan for these blocks stays the same.
+/// Returns the next time at which the merge plan for these blocks can change, for example because a day ends. The result is in Unix
+/// nanoseconds, or `i64::MAX` if no change lies ahead.
 pub(crate) fn next_change_ns<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     limits: &MergePlanLimits,
@@ -139,8 +141,8 @@ impl Window<'_> {
                 lane,
                 ..BlocksToMerge { level: self.level, blocks }.into()
             };
-            // If this shard is too large, divide its blocks into smaller shards. Otherwise merge its blocks. The merge waits while a larger
-            // shard that contains this one is still to be divided, because that will add blocks here.
+            // A shard is a subset of the tenant's services. If this shard is too large, split it into smaller shards. Otherwise merge its
+            // blocks, unless a larger shard that contains it still has blocks. Splitting those will add blocks here, so the merge waits.
             if shard.prefix_bits() < bits {
                 let split_bits = (bits - shard.prefix_bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -163,8 +165,8 @@ impl Window<'_> {
         tasks
     }
 
-    /// Groups blocks into the jobs that divide them by service. The blocks belong to one shard that has grown too large. Until the time
-    /// window has ended, a last group with fewer than `blocks_max` blocks waits for more.
+    /// Groups the blocks of an oversized shard (a subset of the tenant's services) into jobs that split it into smaller shards. If the last
+    /// group has fewer than `blocks_max` blocks, it is postponed until more blocks arrive or the time window ends.
     fn splits(&self, blocks: &[&BlockMeta], limits: &MergePlanLimits) -> Vec<Vec<Ulid>> {
         let mut groups = groups(blocks, limits);
         groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
@@ -174,8 +176,8 @@ impl Window<'_> {
         groups
     }
 
-    /// Groups blocks into merge jobs. The blocks belong to one shard that is small enough already. Until the time window has ended, only
-    /// newly flushed blocks are merged, and only in full groups of `blocks_max`.
+    /// Groups the blocks of a shard (a subset of the tenant's services) into merge jobs, if the shard needs no splitting. Until the time
+    /// window has ended, only newly flushed blocks are merged, and only in full groups of `blocks_max`.
     fn merges(&self, blocks: &[&BlockMeta], limits: &MergePlanLimits, now_ns: i64) -> Vec<Vec<Ulid>> {
         let is_ready = |block: &&BlockMeta| match self.is_complete {
             true => rest_ends_ns(block, limits).is_none_or(|end_ns| end_ns <= now_ns),
@@ -189,8 +191,9 @@ impl Window<'_> {
     /// Returns the number of hash bits by which the services of this time window are divided into subsets (shards). For example, 3 bits
     /// give 8 shards. Shards are never joined, so the number never decreases.
     fn bits(&self, limits: &MergePlanLimits) -> u8 {
-        // Returns how often `size` must be halved. That is 0 if it is within `max`. Otherwise the target is only a part of `max`, so that
-        // the resulting blocks have room to grow. For example, a `share` of 4 aims at a quarter of `max`.
+        // Returns how many times the data must be split in half, or 0 if `size` is within `max`. The halving continues until the size is at
+        // most `max / share`, so that the resulting blocks have room to grow. For example, a size of 150 with a `max` of 100 and a `share`
+        // of 4 needs 3 halvings.
         let needed = |size: u64, max: u64, share: u64| match size > max {
             true => (size.div_ceil((max / share).max(1)) - 1).checked_ilog2().map_or(0, |bits| bits + 1),
             false => 0,

@@ -10,7 +10,8 @@ use proptest::prelude::*;
 
 use super::tests::{Harness, NOW, series};
 
-/// A stack of short names, a value, and an optional label.
+/// A generated sample: its stack, its value, and the value of its label `pod`, if any. Each number in the stack stands for a function name,
+/// for example 2 for `f2`.
 type Sample = (Vec<u8>, i64, Option<u8>);
 
 fn samples() -> impl Strategy<Value = Vec<Sample>> {
@@ -34,7 +35,7 @@ fn profile(samples: &[Sample]) -> Vec<u8> {
         .encode_uncompressed()
 }
 
-/// Computes the expected sum of values for each pod and stack.
+/// Sums the positive sample values for each combination of the label `pod` and the stack. The ingester must receive exactly these sums.
 fn expected(samples: &[Sample]) -> BTreeMap<(String, String), i64> {
     let mut sums = BTreeMap::new();
     for (frames, value, label) in samples.iter().filter(|(_, value, _)| *value > 0) {
