@@ -66,7 +66,8 @@ impl AllowedHosts {
         names.iter().map(name).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Whether a request may name `host[:port]`. A request without a host is allowed, because browsers always send one.
+    /// Whether a request for `host[:port]` is allowed. The check protects against DNS rebinding in browsers, which always send a host. A
+    /// request without a host is therefore allowed.
     pub(crate) fn allows(&self, text: Option<&str>) -> bool {
         let Some(text) = text.filter(|_| !self.0.is_empty()) else { return true };
         let host = split(text).0;

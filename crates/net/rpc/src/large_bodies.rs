@@ -15,7 +15,7 @@ const LARGE_BYTES: usize = 1 << 20;
 /// How long a large request body waits for memory before the request is refused.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
-/// The bytes that the large bodies of a port have reserved.
+/// The memory budget for the large request bodies of one port. It tracks how many bytes they have reserved.
 #[derive(Debug)]
 pub(crate) struct LargeBodies {
     used: Mutex<usize>,
@@ -42,7 +42,8 @@ impl LargeBodies {
         length.and_then(|length| usize::try_from(length).ok()).filter(|length| *length >= LARGE_BYTES)
     }
 
-    /// Waits for room, and returns `None` on a timeout. A body that exceeds the whole budget is admitted when it is the only one.
+    /// Waits until `bytes` fit into the budget for large request bodies, and reserves them. Returns `None` on a timeout. A body larger than
+    /// the whole budget is admitted once no other large body holds a reservation.
     pub(crate) async fn acquire(self: Arc<Self>, bytes: usize) -> Option<LargeBodyPermit> {
         let mut end = std::pin::pin!(tokio::time::sleep(WAIT_MAX));
         loop {

@@ -46,7 +46,8 @@ impl Layers {
         if let Some(response) = browser::check_request(&self.hosts, &request) {
             return refuse(request, response).await;
         }
-        // Refuse malformed client capabilities in the `Accept` header (docs/compatibility/wire.md#headers).
+        // Clients may announce optional features (capabilities) in the `Accept` header. Respond with 400 if they cannot be parsed
+        // (docs/compatibility/wire.md#headers).
         if let Err(message) = Capabilities::from_headers(request.headers()) {
             return (StatusCode::BAD_REQUEST, message).into_response();
         }

@@ -30,7 +30,7 @@ const TOO_LARGE: [&str; 3] = ["exceeds limit", "the body is larger", "(ingestion
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OtlpContentType(&'static str);
 
-/// The body of the errors of Connect and of plain routes.
+/// The JSON body of an error response, as both the Connect protocol and the plain HTTP routes write it.
 #[derive(Deserialize)]
 struct ErrorBody {
     code: String,

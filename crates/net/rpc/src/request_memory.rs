@@ -34,7 +34,7 @@ impl RequestMemoryPool {
         Self(Arc::new(Pool { used: AtomicUsize::new(0), max, pressure, held, refused }))
     }
 
-    /// Creates the record of the memory that one request reserves from this pool.
+    /// Creates an account that tracks the memory which one request reserves from this pool.
     pub fn new_account_for_request(&self) -> RequestMemoryAccount {
         let share = Share {
             pool: self.clone(),
@@ -111,23 +111,23 @@ impl Drop for Share {
 pub struct RequestMemoryAccount(Option<Arc<Share>>);
 
 impl RequestMemoryAccount {
-    /// Returns a value that grants every reservation, for code that does not run on behalf of a request.
+    /// Returns an account without a memory limit, for code that does not run on behalf of a request.
     pub fn unbounded() -> Self {
         Self(None)
     }
 
-    /// Returns the memory reservations of the request that this task serves, or an unlimited value outside of a request. Other threads and
-    /// tasks do not inherit the value, so pass it to them.
+    /// Returns the memory account of the request that this task serves. Outside of a request, it returns an account without a limit.
+    /// Spawned threads and tasks do not inherit the account, so pass it to them.
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_else(|_| Self::unbounded())
     }
 
-    /// Makes [`current`](Self::current) return this value while `future` runs.
+    /// Runs `future` with this account as the one that [`current`](Self::current) returns.
     pub fn set_current_for_future<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
-    /// Makes [`current`](Self::current) return this value while `work` runs. Use it to continue a request on another thread.
+    /// Runs `work` with this account as the one that [`current`](Self::current) returns. Use it to continue a request on another thread.
     pub fn set_current_for_closure<T>(self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self, work)
     }
@@ -148,7 +148,7 @@ impl RequestMemoryAccount {
         }
     }
 
-    /// Records that the request waited too long for memory that other requests hold, and returns the error.
+    /// Marks the request as refused because it timed out waiting for memory. Returns the error for the client.
     pub(crate) fn refuse(&self) -> StatusError {
         let Some(share) = &self.0 else {
             return StatusError::unavailable("the server has no free memory for the request: send it again later");

@@ -293,7 +293,7 @@ async fn serve(
     let memory = share.memory().clone();
     let (mut head, body) = request.into_parts();
     let body = BoundedBody::new(body, Arc::clone(&share), head.version, &head.headers);
-    // The metrics middleware (`measure`) reads this extension to find out whether reading the body failed.
+    // Attach the state of the body to the request, so that the metrics middleware (`measure`) can see whether reading the body failed.
     head.extensions.insert(share);
     if let Some(uri) = collapse_slashes(&head.uri) {
         head.uri = uri;
@@ -316,7 +316,8 @@ async fn serve(
     Ok(response)
 }
 
-/// Redirects to the prefix with a trailing slash, because the web UI uses relative URLs.
+/// Builds a 308 redirect to `location`. It sends a browser from a path prefix such as `/profiles` to `/profiles/`, which the relative URLs
+/// of the web UI require.
 fn permanent_redirect(location: HeaderValue) -> Response<Body> {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::PERMANENT_REDIRECT;

@@ -128,7 +128,8 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
     }
 }
 
-/// Rewrites `Content-Encoding` to the name that the engine knows. Returns whether it is gzip.
+/// Validates the request's `Content-Encoding` header, and rewrites it in the spelling that the `connectrpc` library accepts. Returns
+/// whether the encoding is gzip.
 fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
     let encoding = ContentEncoding::from_headers(headers)?;
     headers.remove(header::CONTENT_ENCODING);

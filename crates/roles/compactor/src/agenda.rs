@@ -20,9 +20,10 @@ const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
 /// without work doubles the pause.
 const PAUSE_FIRST: u32 = 8;
 const POLL_PAUSE_MAX: u32 = 16;
-/// The longest pause between two polls of an empty catalog, as a multiple of the polling interval. The pause stays below half of the
-/// default `catalog.delete-delay`. A cached catalog that is older than that delay cannot be updated incrementally, and must be reloaded in
-/// full.
+/// The longest pause between two polls of an empty catalog, as a multiple of the polling interval.
+///
+/// A cached catalog that is older than `catalog.delete-delay` must be reloaded in full instead of incrementally. This value keeps the pause
+/// below half of that delay's default.
 const EMPTY_POLL_PAUSE_MAX: u32 = 56;
 /// The longest pause between two cleanups of a tenant, as a multiple of the cleanup interval. With the default interval, it is a day.
 const CLEANUP_PAUSE_MAX: u32 = 96;
@@ -103,10 +104,10 @@ struct Entry {
     /// The summary of the tenant's catalog. `None` until the catalog has been read.
     facts: Option<CatalogSummary>,
     poll: Pace,
-    /// The last catalog version in which no blocks needed merging, and the Unix time in nanoseconds at which its blocks may next need
-    /// merging.
+    /// `(version, until_ns)`: this version of the catalog has nothing to merge before this Unix time in nanoseconds.
     merged: Option<(u64, i64)>,
-    /// The retention periods that the last merge plan used, for single profiles and for hourly sums.
+    /// The tenant's retention periods when its merges were last planned, in nanoseconds. The first applies to individual profiles, and the
+    /// second to hourly sums.
     retention_ns: [Option<i64>; 2],
     /// Whether the last check of the retention found no expired block.
     is_retention_idle: bool,

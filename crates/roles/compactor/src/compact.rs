@@ -76,11 +76,11 @@ impl Compactor {
                 turn.is_cut_short = true;
                 break;
             }
-            // Wait for permission to merge first, and read the pending delete requests only afterwards. The wait can be long, and a delete
-            // request that arrives during it must not be missed.
+            // Acquire the merge permits before reading the pending delete requests. Waiting for the permits can take long, and a request
+            // that arrives meanwhile must not be missed.
             //
-            // A request that arrives after the read is safe too. The id of the merged block contains the time at which it was chosen. From
-            // that time, the delete can tell that the block may hold deleted rows, and wait for it.
+            // A request that arrives after the read is safe too. A block's id contains its creation time. The delete therefore sees that
+            // this merge began earlier and may have copied deleted rows, and waits for the merged block.
             let permits = self.permits_for(&state, &first.job).max(permits_min);
             let _permits = self.merge_permits.acquire_many(permits).await;
             if !self.may_merge(tenant) || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough {
@@ -130,8 +130,8 @@ impl Compactor {
         state.format.max(self.deps.catalog.max_allowed_catalog_format()) >= BLOCK_VERSION_WITH_TIME_PERIODS
     }
 
-    /// Plans the tenant's merges. It leaves out merges whose result would be too large a part of `compactor.retention-size`, the limit on
-    /// all stored data.
+    /// Plans the tenant's merges. If `compactor.retention-size` limits the total stored data, it skips merges whose time range holds more
+    /// than a fixed fraction of that limit.
     pub(crate) fn plan(
         &self,
         tenant: &TenantId,
@@ -378,8 +378,8 @@ impl Compactor {
         }
         self.agenda
             .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
-        // Two kinds of tenants are planned in every round: those whose merges are shared among compactors, and those with blocks to convert
-        // into hourly sums. The schedule cannot tell when they have work, because it tracks neither other compactors nor grace periods.
+        // Some tenants are checked for merges in every round, because the schedule cannot predict when they have work. These are tenants
+        // whose merges several compactors share, and tenants with blocks to convert into hourly sums.
         let is_due = self.shared.contains(tenant)
             || self.summable.lock().contains_key(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());

@@ -53,8 +53,8 @@ pub(crate) const TENANTS_AT_ONCE: usize = 16;
 pub(crate) const SMALL_MERGES: u32 = 4;
 
 impl CompactorConfig {
-    /// The number of permits of the semaphore that limits concurrent merges. A small merge takes one permit, and a normal merge takes
-    /// [`SMALL_MERGES`].
+    /// Returns the total number of permits of the semaphore that limits concurrent merges. A normal merge takes [`SMALL_MERGES`] permits,
+    /// and a merge of very small blocks takes one.
     pub(crate) fn merge_permits(&self) -> usize {
         self.compaction_concurrency
             .max(1)

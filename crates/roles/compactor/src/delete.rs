@@ -181,13 +181,13 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// Advances the delete requests that this process has just accepted. If `includes_all_owned_tenants` is true, also advances the pending
+    /// Advances the delete requests that this process has just accepted. If `scan_owned_tenants` is true, also advances the pending
     /// requests of all tenants that this compactor is responsible for.
     #[boxed]
-    pub async fn advance_delete_requests(&self, includes_all_owned_tenants: bool) {
+    pub async fn advance_delete_requests(&self, scan_owned_tenants: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
-        if includes_all_owned_tenants {
+        if scan_owned_tenants {
             notices = notices::list(&self.deps.bucket).await.unwrap_or_else(|error| {
                 self.metrics.delete_failures_total.inc();
                 warn!(
@@ -220,7 +220,7 @@ impl Compactor {
                 }
             }
         }
-        if includes_all_owned_tenants {
+        if scan_owned_tenants {
             self.metrics.deletes_pending.set(i64::try_from(pending).unwrap_or(i64::MAX));
         }
     }

@@ -48,7 +48,7 @@ pub enum MergeError {
     /// The source blocks belong to different shards (subsets of the tenant's services), or only some of them hold hourly sums, so one block
     /// cannot represent them.
     #[error(
-        "cannot merge blocks that cover different subsets of services (shards), or that mix hourly sums and single profiles"
+        "cannot merge the blocks: they cover different subsets of services (shards), or only some of them hold hourly sums"
     )]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.

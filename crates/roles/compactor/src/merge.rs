@@ -50,10 +50,10 @@ use crate::plan::MergeTask;
 const SAMPLE_BYTES: u64 = 24;
 /// The memory per buffered sample that may have a span id and a trace id.
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
-/// The limit for a merge's prefetched data is a quarter of its memory limit for rows. This constant is that divisor.
+/// A merge may prefetch at most `1 / AHEAD_SHARE` of its memory limit for rows.
 const AHEAD_SHARE: u64 = 4;
-/// The merge's memory limit for rows is multiplied by this number to get the limit for the block writer's buffers. The writer buffers some
-/// data of a service until it has written all rows of that service.
+/// The block writer may buffer this many times the merge's memory limit for rows. It needs the buffer because it keeps some data of each
+/// profile until all rows of the service are written.
 const JOINED_FACTOR: u64 = 3;
 /// Maximum number of source blocks that are opened at the same time.
 const OPENS_AT_ONCE: usize = 16;
@@ -188,7 +188,8 @@ pub(crate) struct MergeJob<'a> {
 }
 
 /// Reads the source blocks and encodes the result blocks. If the result is divided by service, every subset of services (shard) gets a
-/// block, even an empty one. If it is divided by time, a period without rows is added to a neighbouring block.
+/// block, even an empty one. If it is divided by time, a period without rows gets no block; a neighbouring block covers that period
+/// instead.
 pub(crate) fn merge<'a>(
     bucket: &'a Bucket,
     tenant: &'a TenantId,
@@ -238,11 +239,12 @@ async fn encode(
                 Some(labels) => Some(HourlySums::plan(&readers[0], &service, &series, labels).await?),
                 None => None,
             };
-            // Hourly sums get half of the memory, and the rows from which they are made get the other half.
+            // When the merge converts rows into hourly sums, it holds both in memory. The rows that it reads then get only half of the
+            // memory limit.
             let slice_bytes_max = if sums.is_some() { rows_bytes_max / 2 } else { rows_bytes_max };
             let slices = slices(&readers, &inputs, series, slice_bytes_max).await?;
-            // A large service is read in several parts, called slices. Normally, consecutive slices are written into the same partition of
-            // the new block. Hourly sums do not need this, because they already add up the rows of several slices.
+            // A large service is read in several parts (slices). Normally, consecutive slices are joined into one partition of the new
+            // block. When the merge creates hourly sums, a limit of 0 turns this off, because the sums already combine several slices.
             let joined_bytes_max = if sums.is_some() { 0 } else { rows_bytes_max.saturating_mul(JOINED_FACTOR) };
             let merger = RowsMerger::new(&readers, &inputs, rows_bytes_max);
             let mut partitions = join_slices(slices, joined_bytes_max).into_iter();
@@ -353,8 +355,7 @@ async fn all_series(
             one.samples += samples;
         }
     }
-    // The filter needs the metadata of the source block. Rows are filtered only when a single block is rewritten, so the first reader is
-    // then the only one.
+    // A merge filters rows only when it rewrites a single block. So `readers[0]` is the source block whose metadata the filter needs.
     let filter = |labels: &Labels| kept.to_filter(readers[0].meta(), labels);
     Ok(merged.into_iter().map(|(labels, one)| MergedSeries { filter: filter(&labels), labels, ..one }).collect())
 }

@@ -44,8 +44,8 @@ flamelake_runtime::metrics! {
 }
 
 impl Metrics {
-    /// Records `now_ns` as the end of the last successful round of the activity named `work`. Does nothing if the counter `failures` has
-    /// risen above `failures_before`.
+    /// Sets the gauge that shows when the last successful round of `work` (`merge` or `cleanup`) ended. A round counts as successful if the
+    /// counter `failures` still equals `failures_before`, its value at the start of the round.
     pub(crate) fn record_round_end(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
         if failures.get() == failures_before {
             self.last_round.with_label_values(&[work]).set(now_ns / 1_000_000_000);

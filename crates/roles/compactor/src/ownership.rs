@@ -10,8 +10,8 @@ pub trait TenantOwnership: Debug + Send + Sync {
     /// Whether this process is the compactor that is currently responsible for the tenant. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 
-    /// Whether all compactors must currently leave this tenant's data alone. This also applies to compactors that only help with the
-    /// tenant's merges.
+    /// Whether compaction of this tenant is currently forbidden. That applies to every compactor, not only to the one that is responsible
+    /// for the tenant.
     fn is_barred(&self, _tenant: &TenantId) -> bool {
         false
     }
@@ -28,7 +28,8 @@ pub trait TenantOwnership: Debug + Send + Sync {
     }
 }
 
-/// The position of one compactor among all compactors. It runs the tasks for which `task.lane % count == index`.
+/// A compactor's position among those that share the merges of large tenants, for example index 1 of 3. It runs the tasks for which
+/// `task.lane % count == index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompactorIndexAndCount {
     /// The position of this process, from 0.

@@ -1,9 +1,10 @@
-//! Plans which blocks to merge next. It is a pure function of a tenant's blocks and the current time.
+//! Plans which blocks to merge next. The plan is a pure function of a tenant's blocks and the current time.
 //!
 //! Time is divided into short and long windows, by default of 2 hours and a day. A block belongs to the window that contains its newest
 //! row. New blocks (level 0) in a short window are merged to level 1 as soon as there are enough of them or the window is complete. All
 //! lower-level blocks in a complete long window are merged to level 2. Every merge reduces the number of blocks, so compaction terminates.
-//! Catalogs of format 2 follow the rules of `shards` instead.
+//!
+//! These rules apply to catalogs of format version 1. The submodule `shards` has the rules for version 2.
 
 mod cuts;
 mod weeks;
@@ -19,14 +20,14 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_sharded_merges;
 use crate::CompactorConfig;
 
-/// Derives the number of partitions that a merge may read from its size limit: one partition for each 1,024 bytes of that limit. A
-/// partition is the data of one service in one block. Partitions need a limit of their own, because even a tiny one keeps its metadata in
+/// A merge may read one partition (the data of one service in one block) per this many bytes of its size limit. For example, a limit of 256
+/// MiB allows 262,144 partitions, unless a lower cap applies. The number is limited because even a tiny partition keeps its metadata in
 /// memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
 /// A merge may always read at least this many partitions (the data of one service in one block), however small the memory budget is.
 const PARTITIONS_MIN: u64 = 1024;
-/// A day's merged block counts as large if it exceeds a sixteenth of the size limit of a merge. This constant is that divisor. After a
-/// large block has been written, it is not merged again for the duration of `compactor.first-window`.
+/// A merged block that covers a day counts as large if it exceeds `1 / RESTING_SHARE` of the size limit of a merge. A large block is not
+/// merged again until `compactor.first-window` has passed since it was written.
 const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.

@@ -135,7 +135,8 @@ impl ListenerTlsFiles {
             return wrong(&format!("client-auth (request or require) and {prefix}-client-ca must be set together"));
         }
         if cert.is_empty() {
-            // Never fall back to plain text if the operator configured client certificates.
+            // Without a server certificate, the port uses plain text. If a client CA is configured, that is an error, because the operator
+            // expects TLS.
             return if client_ca.is_empty() {
                 Ok(None)
             } else {

@@ -11,7 +11,7 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-/// Larger files are refused. A bundle of all public CA certificates is about a quarter of this size.
+/// Maximum size of a PEM file. A file with all public CA certificates is about a quarter of this size.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Why TLS cannot be set up as configured.
@@ -135,7 +135,7 @@ impl<T> Reloadable<T> {
         Self { sources: Mutex::new(files), value: RwLock::new(Arc::new(value)) }
     }
 
-    /// The files from which the current value was built.
+    /// Returns the PEM files from which the value now in use was built.
     pub(super) fn files(&self) -> Vec<Pem> {
         self.sources.lock().clone()
     }

@@ -88,7 +88,8 @@ async fn refuse_plain_text(mut stream: TcpStream, first: u8) -> io::Error {
         if first.is_ascii_uppercase() {
             stream.write_all(PLAIN_TEXT_ANSWER).await?;
             stream.shutdown().await?;
-            // Closing a socket with unread bytes resets the connection, which could discard the response.
+            // Read and discard the rest of the request. Closing a socket with unread bytes resets the connection, and the client could lose
+            // the response.
             let mut rest = stream.take(PLAIN_TEXT_BYTES_MAX as u64);
             tokio::io::copy(&mut rest, &mut tokio::io::sink()).await?;
         }

@@ -47,7 +47,7 @@ impl CertificateValidity {
 fn parse_der(certificate: &[u8]) -> Option<CertificateValidity> {
     let certificate = elements(certificate).next()?;
     let to_be_signed = elements(certificate.data()).next()?;
-    // Certificates of version 1 omit the version.
+    // Skip the version field if it is present. X.509 v1 certificates do not have it.
     let mut fields = elements(to_be_signed.data()).skip_while(|field| field.tag() == asn1::explicit_tag(0));
     let validity = fields.nth(3)?;
     let mut times = elements(validity.data());

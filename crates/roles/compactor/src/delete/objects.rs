@@ -32,8 +32,8 @@ pub(super) struct Rewritten {
     /// The blocks that were stored in the bucket but not listed in the catalog when the last matching row was removed. They may still hold
     /// deleted rows, so the delete request is done only when their files are gone.
     pub(super) waiting: BTreeSet<Ulid>,
-    /// Whether the field `remaining`, which describes matching data that could not be deleted, is valid. It is false in records from
-    /// earlier releases, which did not have that field.
+    /// Whether the release that wrote this record could fill in `remaining`, the matching data that could not be deleted. If false, an
+    /// absent `remaining` means unknown.
     #[serde(default)]
     pub(super) knows_remaining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -231,8 +231,9 @@ impl DeleteFolder {
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
-        // Avoid counting rows twice. Suppose that there are records for the blocks A and B, and that B was made from A. B still had the
-        // matching rows, so the rewrite of A never took effect: another commit replaced A first. The record of A is therefore left out.
+        // Drop the records of rewrites that were never committed, so that no row counts twice. For example, block A is rewritten, but a
+        // merge first replaces A with B, which is then rewritten too. Both records count the same rows. B's record lists A as a source, so
+        // A's record is dropped.
         let lost: BTreeSet<Ulid> = all.iter().flat_map(|removed| removed.sources.clone()).collect();
         all.retain(|removed| !lost.contains(&removed.block));
         Ok(all)

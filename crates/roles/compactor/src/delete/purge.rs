@@ -25,9 +25,9 @@ impl Compactor {
     ) -> Result<bool, DeleteError> {
         let rewritten_ms = u64::try_from(rewritten.at_ms).unwrap_or(0);
         let non_live = self.non_live_blocks(tenant, state).await?;
-        // Decide whether a block outside the catalog may still hold deleted rows. That is so if it was already outside when the last
-        // matching row was removed. It is also so for an uncommitted upload that began before that moment. Blocks that left the catalog
-        // later are clean.
+        // The delete must wait for blocks that are stored but not in the catalog, if they may hold deleted rows. These are the blocks that
+        // were already unlisted when the rewriting ended, and uncommitted uploads that began before then. A block that left the catalog
+        // afterwards has no matching rows.
         let is_in_the_way = |block: &_| {
             let block: &flamelake_block::meta::Ulid = block;
             rewritten.waiting.contains(block)
@@ -36,7 +36,7 @@ impl Compactor {
         if non_live.iter().any(is_in_the_way) {
             return Ok(false);
         }
-        // The write-ahead logs can still hold the deleted rows.
+        // Make every ingester purge its write-ahead log, which may still hold the deleted rows.
         let members = self.deps.ingesters.all_ingesters();
         let purged = join_all(members.iter().map(|member| member.api.purge_log())).await;
         for (member, purged) in members.iter().zip(purged) {

@@ -123,8 +123,8 @@ impl Compactor {
     }
 }
 
-/// Returns the time range in which to search for hourly sums that a delete request may affect. The start is rounded down to a whole hour. A
-/// sum carries the time of its first profile, which can be earlier than the request's own range.
+/// Returns the time range in which to search for hourly sums that a delete request may affect. A sum has the timestamp of its first
+/// profile, which can precede the request's range. The start is therefore rounded down to a whole hour.
 fn times_of_sums(predicate: &DeletePredicate) -> (TimestampNs, TimestampNs) {
     (TimestampMs(hour_of(predicate.range.start().0)).to_ns(), predicate.range.end_ns())
 }

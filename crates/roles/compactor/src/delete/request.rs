@@ -49,7 +49,7 @@ impl DeleteRequest {
         match self.predicate.selector.matchers().iter().find(keeps_samples) {
             None => Ok(self),
             Some(matcher) => Err(StatusError::invalid_argument(format!(
-                "a delete request removes whole profiles, so it cannot keep the samples that the matcher on label {:?} excludes: remove that matcher from the selector",
+                "a delete request removes whole profiles, but the matcher on label {:?} selects only some samples of a profile: remove that matcher from the selector",
                 matcher.name()
             ))),
         }

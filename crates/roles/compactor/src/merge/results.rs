@@ -1,9 +1,8 @@
 //! Distributes the rows of a merge over its result blocks, and writes the metadata of these blocks.
 //!
-//! A block's `block.json` states which rows the block is responsible for: a subset of the services (a shard), and ranges of write-ahead
-//! logs. Together, the result blocks must be responsible for exactly what the source blocks were, even for parts without rows. Otherwise a
-//! catalog repair could not tell an empty part from a lost one. So an empty shard still gets a block, and an empty time period is assigned
-//! to the neighbouring block.
+//! Each `block.json` states what its block covers: a subset of the services (a shard), and ranges of write-ahead logs. Together, the result
+//! blocks must cover exactly what the source blocks covered, including parts without rows. Otherwise a catalog repair could not tell an
+//! empty part from a lost one. So an empty shard still gets a block, and an empty time period is assigned to the neighbouring block.
 
 use std::collections::BTreeSet;
 
@@ -83,8 +82,8 @@ impl ResultBlocks {
         if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
     }
 
-    /// Adds series to the result block with index `at`, and returns the parts of its files that are ready for upload. The data of one
-    /// service may be written in several calls. In that case, the first call must pass in `used` the stacks that all these calls use.
+    /// Adds series to the result block with index `at`, and returns the parts of its files that are ready for upload. One service may be
+    /// written in several calls. The first of them must then list in `used` all stacks that the rows of those calls refer to.
     pub(super) async fn write(
         &mut self,
         at: usize,

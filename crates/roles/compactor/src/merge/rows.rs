@@ -235,7 +235,8 @@ fn copy(rows: &mut SeriesRows, batch: &SampleBatch<'_>, run: &[ProfileRow], stac
     Some(())
 }
 
-/// Extends an optional column. It stays empty until a sample has a value, and is padded with `none` from then on.
+/// Appends `more` to an optional per-sample column, such as span ids, as the values of samples `start..end`. The column stays empty until
+/// some sample has a value. From then on, samples without a value get the placeholder `none`.
 fn extend<T: Copy>(column: &mut Vec<T>, more: Option<&[T]>, start: usize, end: usize, none: T) {
     if let Some(more) = more.filter(|more| !more.is_empty()) {
         column.resize(start, none);

@@ -15,8 +15,8 @@ use crate::error::MergeError;
 /// numbers have 16 bits.
 const PIECES_MAX: u64 = 1024;
 
-/// The bytes per profile that the block writer keeps in memory until it has written all rows of a service. The next constant gives the
-/// bytes per sample, which the writer needs for its precomputed sums.
+/// The bytes of memory that the block writer holds per profile until it has written all rows of a service. `KEPT_SAMPLE_BYTES` is the same
+/// per sample.
 const KEPT_PROFILE_BYTES: u64 = 128;
 const KEPT_SAMPLE_BYTES: u64 = 8;
 
@@ -66,8 +66,8 @@ pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Sl
     let mut room = None::<u64>;
     for slice in slices {
         let kept = |one: &MergedSeries| one.profiles * KEPT_PROFILE_BYTES + one.samples * KEPT_SAMPLE_BYTES;
-        // If one series is divided by time, its parts must go into separate partitions of the block. A partition can contain each series
-        // only once.
+        // `None` for a slice that is a time range of one series. Such a slice needs its own partition in the block, because a partition can
+        // contain each series only once.
         let bytes = slice.period.is_unbounded().then(|| slice.series.iter().map(kept).sum::<u64>());
         let take_from = |room: u64| room.checked_sub(bytes?);
         room = room.and_then(take_from);
