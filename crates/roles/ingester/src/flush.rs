@@ -69,9 +69,9 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        // If the rows come from several write-ahead logs, another ingester may already have written one of those logs into blocks. If its
-        // commit were overlooked, the new block would duplicate some of those rows, and a catalog repair could not use the block. So load
-        // the catalog by listing its files. A normal load reads the commits in order, and stops if one is missing.
+        // If the rows come from several write-ahead logs, another ingester may already have flushed one of those logs. Overlooking its
+        // commit would duplicate rows in the new block. A normal load of the catalog stops at the first missing commit, and could overlook
+        // later ones. So in this case, list the catalog's files.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
             shared.catalog.load_with_full_loss_check(tenant).await
@@ -166,8 +166,9 @@ async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[Finishe
             return Err(failed(error));
         }
         if let Err(error) = put(description).await {
-            // Delete the uploaded files only if the set of blocks is certainly incomplete. If the very last upload reported an error, it
-            // may still have succeeded. A catalog repair could then add the blocks to the catalog at any time.
+            // Clean up only if the upload certainly failed: either more blocks were still to be uploaded, or the storage is full. Otherwise
+            // the last file may have been stored despite the error. The blocks would then be complete, and a catalog repair could add them
+            // to the catalog at any time.
             if at + 1 < blocks.len() || matches!(error, StorageError::OutOfSpace { .. }) {
                 discard(shared, tenant, blocks).await;
             }

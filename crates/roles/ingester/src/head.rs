@@ -35,7 +35,8 @@ use crate::error::IngesterError;
 
 /// Delay after a failed flush. It doubles with each further failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Maximum number of traced pushes per tenant whose spans stay open until their rows are in a block.
+/// Maximum number of open tracing spans per tenant. The span of a traced push stays open until the pushed rows are in a block, and further
+/// spans are closed early.
 const TRACES_MAX: usize = 8;
 /// Maximum delay between attempts to flush.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -117,7 +118,7 @@ pub(crate) struct TenantHead {
     /// When to retry a failed flush.
     pub(crate) retry: Mutex<FlushRetry>,
     pub(crate) mark: TenantMark,
-    /// The spans of traced pushes whose rows are not yet in a block.
+    /// The tracing spans of pushes whose rows are not yet in a block. They stay open until the flush.
     pub(crate) traces: HeadTraces,
     pub(crate) symbol_account: Arc<SymbolAccount>,
     pub(crate) state: Mutex<TenantState>,
@@ -198,8 +199,8 @@ pub(crate) struct RetainedGeneration {
 }
 
 impl TenantHead {
-    /// Adds this tenant's profiles from one log segment. Queries see either all of them or none. Returns the bytes of the batch of rows
-    /// that receives them, as the range `size_before..size_after`.
+    /// Adds this tenant's profiles from one log segment. Queries see either all of them or none. The rows join the batch that collects this
+    /// log's rows for the next flush. Returns the size of that batch in bytes, as `size_before..size_after`.
     pub(crate) fn apply(
         &self,
         head: &Head,
@@ -269,8 +270,8 @@ impl TenantHead {
             state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !removed.is_empty() {
-            // A query that was planned before the last flush may need rows of this log that are no longer in memory. The log's entry in
-            // `dropped`, which would reveal this, has just been removed. So refuse all such queries from now on.
+            // The entry that was just removed from `dropped` recorded which rows of this log are no longer in memory. Without it, a query
+            // that was planned before the last flush could miss those rows unnoticed. So refuse such queries from now on.
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }
@@ -313,8 +314,8 @@ impl TenantHead {
         self.state.lock().symbols.values_mut().for_each(|live| live.is_retired = true);
     }
 
-    /// Whether the tenant has rows that are not in blocks yet in the oldest segments of a write-ahead log. `segments` maps each log to the
-    /// last segment to check.
+    /// Whether the tenant has unflushed rows in any of the given write-ahead log segments. `segments` maps a log's name to a segment
+    /// number, and stands for all segments up to and including that one.
     pub(crate) fn has_rows_in(&self, segments: &BTreeMap<String, u64>) -> bool {
         segments.iter().any(|(log, last)| self.first_uncovered_segment(log).is_some_and(|first| first <= *last))
     }
@@ -327,11 +328,12 @@ impl TenantHead {
         open.chain(flushing).filter_map(|generation| generation.first_seq).min()
     }
 
-    /// Returns the first segment of `log` with uncommitted rows, if the tenant's flush may be postponed. Returns `None` in these cases:
+    /// Returns the first segment of `log` that holds unflushed rows of this tenant. Returns `None` if there is none, or if the tenant's
+    /// flush must not be postponed, which is so in these cases:
     ///
-    /// - The tenant has no catalog yet. Queriers and compactors discover a tenant by its first block.
+    /// - The tenant has no catalog yet. Queriers and compactors only discover a tenant when its first block is written.
     /// - A flush has begun or failed.
-    /// - Some rows are in another log. Their age is unknown after a replay, and the length of that log is not tracked.
+    /// - Some rows come from an older log that was replayed. Their real age is unknown, and the length of that log is not tracked.
     pub(crate) fn first_deferrable_segment(&self, log: &str) -> Option<u64> {
         let state = self.state.lock();
         let has_catalog = state.first_version.max(state.flushed_version) > 0;

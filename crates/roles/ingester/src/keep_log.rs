@@ -71,8 +71,8 @@ impl LogKeeper {
         Ok(Arc::new(journal))
     }
 
-    /// Replays the write-ahead logs that appeared while this process was replaying its old logs at startup. An earlier process with the
-    /// same ingester name may still be running. Replaying its log closes that log, and the earlier process then opens a new one.
+    /// Replays the write-ahead logs that were created while this process was starting. They can exist if an earlier process with the same
+    /// ingester name is still running. The replay at startup closes the log of that process, which then opens a new one.
     async fn replay_later_logs(&self, own: &Journal) -> Result<(), IngesterError> {
         let replayed = self.shared.old_logs();
         let mut later = open_replayable_logs(&self.logs, &self.ingester, Some(&own.log_name())).await?;
@@ -143,9 +143,10 @@ impl LogKeeper {
         Ok(())
     }
 
-    /// Handles a log segment whose write was not confirmed before another ingester closed the log. If that ingester has put the segment's
-    /// rows into blocks, this remembers their profile ids, so that retries are recognised. Replaying the log is not enough, because the
-    /// other ingester may already have deleted the segment.
+    /// Prevents duplicates after another ingester has closed this ingester's log while the segment `late` was being written. The pushes in
+    /// that segment were not acknowledged and will be retried, although the other ingester may have stored them in blocks. If it has, this
+    /// records their profile ids, so that the retries are recognised. A replay would not find the ids if the other ingester has already
+    /// deleted the segment.
     async fn restore_late_ids(&self, epoch: &StoredLogReader, late: &LateLogSegment) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();
@@ -160,8 +161,8 @@ impl LogKeeper {
             }
         }
         if !in_blocks && epoch.seal().await? == 0 {
-            // Neither the log nor the catalog shows whether the segment was stored. The pushes in that segment are waiting to be retried on
-            // the next log, which could store them twice. So sleep until they have timed out.
+            // It is impossible to tell from the log or the catalog whether the segment was stored. Its pushes are waiting for the next log
+            // to open, and writing them there could store them twice. So delay the next log until they have timed out.
             self.shared.clock.sleep(NEXT_LOG_WAIT).await;
         }
         Ok(())

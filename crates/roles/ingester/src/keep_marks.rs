@@ -40,8 +40,9 @@ pub(crate) async fn review_periodically(shared: Arc<IngesterState>) {
             let mut heads = shared.head.tenants();
             heads.retain(|head| {
                 let review_at = head.mark.state.lock().review_at;
-                // Keep the tenants whose review is due. Also keep a tenant that has unflushed rows but no scheduled review. Normally a push
-                // schedules the review, but rows that are replayed from a closed write-ahead log arrive without a push.
+                // Select the tenants whose marks (the catalog entries that direct queries to this ingester) are due to be checked. Also
+                // select tenants with unflushed rows but no scheduled check. Normally a push schedules the check, but rows that are
+                // replayed from a log arrive without a push.
                 review_at.map_or_else(|| !head.uncovered_logs().is_empty(), |at| at <= now)
             });
             let shared = &shared;
@@ -69,6 +70,6 @@ pub(crate) async fn close_all(shared: &Arc<IngesterState>) {
 
 fn report(head: &TenantHead, outcome: Result<(), IngesterError>) {
     if let Err(error) = outcome {
-        warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "cannot update the tenant's catalog to record whether queries must include this ingester");
+        warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "cannot add or remove the entries in the tenant's catalog that direct its queries to this ingester");
     }
 }

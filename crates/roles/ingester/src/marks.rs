@@ -36,7 +36,8 @@ pub(crate) async fn acquire(
     log: &str,
 ) -> Result<MarkGuard, IngesterError> {
     let now = shared.clock.monotonic();
-    // Register this push before checking whether the mark is open. A concurrent `review` then does not close the mark during the push.
+    // Count this push as running before checking that the catalog has an entry (mark) that directs queries to this log. A concurrent
+    // `review` then does not remove the entry during the push.
     let hold = {
         let mut state = head.mark.state.lock();
         state.pushes += 1;
@@ -46,12 +47,13 @@ pub(crate) async fn acquire(
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log_name() == Some(log));
     if !is_open() {
         let _turn = head.mark.turn.lock().await;
-        // Check again. While this push waited for the lock, another push may have opened the mark.
+        // Check again. While this push waited for the lock, another push may have added the catalog entry (mark) for this log.
         if !is_open() {
-            // The commit below opens the mark. It may take effect even if it reports a failure. So schedule the next `review` first, which
-            // closes the mark when it is no longer needed.
+            // The commit below adds the catalog entry (mark) that directs queries to this log. It may take effect even if it reports a
+            // failure. So first schedule the next `review`, which removes the entry when it is no longer needed.
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
-            // Always create a new mark. An existing one must not be reused, because a commit that closes it may still be in flight.
+            // Always create a new mark (the catalog entry that directs queries to this ingester). An existing one must not be reused,
+            // because a commit that removes it may still be in flight.
             let mark = shared.catalog.new_unflushed_log_marker(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
@@ -73,8 +75,8 @@ pub(crate) async fn review(
     let _turn = head.mark.turn.lock().await;
     let state = shared.catalog.load_with_quick_loss_check(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Read the name of the open write-ahead log only now that the lock `turn` is held. No push can then open a mark for a newer log, which
-    // the code below would mistake for an obsolete one.
+    // Get the name of the open write-ahead log only after locking `turn`. Otherwise a push could meanwhile add a catalog entry (mark) for a
+    // newer log, and the code below would remove that entry as obsolete.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
@@ -101,8 +103,9 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     Ok(())
 }
 
-/// Sets `moved_at` to the current time if the tenant's pushes may have moved between ingesters. Both ingesters may then hold a copy of a
-/// retried push. A move is assumed if `has_moved` is true, or if the catalog has a new mark of another ingester.
+/// Records the current time in `moved_at` if the tenant's pushes may have moved from one ingester to another. Both ingesters may then hold
+/// a copy of a retried push. A move is assumed if `has_moved` is true, or if the catalog has begun to direct queries to another ingester's
+/// log.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
     let other_marks: BTreeSet<UnflushedLogMarker> = other_marks.cloned().collect();
@@ -167,7 +170,8 @@ async fn commit(
         return Ok(());
     }
     let tenant = &head.tenant;
-    // This commit changes only marks. Such a commit cannot conflict with other commits, so every `CatalogCommitOutcome` means success.
+    // This commit only adds or removes marks (entries that direct queries to an ingester). It cannot conflict with other commits, so every
+    // `CatalogCommitOutcome` means success.
     let outcome = shared.catalog.commit(tenant, Commit::for_unflushed_log_markers(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");

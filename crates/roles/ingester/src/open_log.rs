@@ -44,7 +44,7 @@ impl OpenLog {
         slot.wait_for(is_settled).await.is_ok_and(|slot| matches!(*slot, LogState::Open(_)))
     }
 
-    /// Removes the log, so that all later pushes fail.
+    /// Takes the open log out of this holder and returns it, so that all later pushes fail. The log's data is not deleted.
     pub(crate) fn take(&self) -> Option<Arc<Journal>> {
         match self.slot.send_replace(LogState::Closed) {
             LogState::Open(journal) => Some(journal),

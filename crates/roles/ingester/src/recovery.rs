@@ -133,7 +133,7 @@ pub(crate) async fn replay(
                 shared.record_damage(&log);
             }
             // A gap in the log is harmless if the rows of the missing segments are in blocks. Segments are deleted in ascending order, so
-            // the segments before the gap are in blocks too.
+            // the rows of all earlier segments must be in blocks too.
             Err(JournalError::Missing { from, to, .. }) if applied == 0 && is_covered(shared, &log, to).await? => {
                 info!(
                     log,
@@ -182,11 +182,11 @@ async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64)
     Ok(())
 }
 
-/// Repairs the catalogs that have lost the commit of a block, when the log segments of that block are already deleted. Returns whether the
-/// catalogs' blocks contain the rows of segment `seq` afterwards.
+/// Repairs the catalogs that have lost the commit of a block, although segment `seq` of `log` is already deleted. Returns whether the rows
+/// of that segment are in committed blocks afterwards.
 ///
-/// This covers a block whose first segments are deleted while its later ones still exist. The regular check of the catalog does not repair
-/// that case, because it takes the block for an interrupted flush that will be repeated.
+/// This is needed if only the first log segments of the block are deleted. The regular check of the catalog sees that later ones still
+/// exist. It therefore assumes that the flush was interrupted and will be repeated, and repairs nothing.
 async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
@@ -412,8 +412,9 @@ fn note_marks(
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
     for log in theirs.filter_map(UnflushedLogMarker::log_name) {
-        // A starting ingester takes responsibility for the logs that the catalog lists under its name. This allows it to remove their
-        // catalog entries later. That is safe, because it lists its logs again after this step, and replays every log that still exists.
+        // At startup, claim every log of this ingester that the catalog still directs queries to. This allows the ingester to remove those
+        // catalog entries once the logs have no unflushed rows. No rows are overlooked, because the ingester lists its logs again after
+        // this step, and replays those that still exist.
         if owner == LogOwner::Own && shared.needs_marks {
             shared.claim_log(log);
         }
@@ -440,10 +441,10 @@ async fn adopt_unlisted_blocks(
     let own = format!("{ingester}/");
     found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
     let Some(block) = found.first() else { return Ok(None) };
-    // Find out why the block is missing from the catalog. After a crash during a flush, its log segments still exist. If they are gone, the
-    // block was committed and the commit was lost, because segments are deleted only after a commit.
+    // Find out why the block is missing from the catalog. Log segments are deleted only after their block is committed. So if the segments
+    // still exist, the flush was merely interrupted. If they are gone, the block was committed, and the catalog has lost that commit.
     //
-    // Reload the catalog to be sure. Another ingester that recovers the same log may have committed the block just now.
+    // Before concluding that, reload the catalog. Another ingester that recovers the same log may have committed the block just now.
     let is_lost = are_segments_deleted(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
     let repaired = match is_lost {
         true => {

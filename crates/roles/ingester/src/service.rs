@@ -258,7 +258,8 @@ async fn clean(shared: Arc<IngesterState>) {
             biased;
             () = shared.stopping.cancelled() => return,
             () = shared.cleanup_requested.notified() => {}
-            // An ingester without pushes never flushes, but it must still delete the expired end markers (tombstones) of old logs.
+            // A deleted log leaves a tombstone, an object that stops its former writer from appending. An idle ingester never flushes, so
+            // it needs this timer to delete the tombstones when they expire.
             () = shared.clock.sleep(IDLE_CLEAN_INTERVAL) => {
                 if shared.old_logs().is_empty() {
                     continue;
@@ -297,8 +298,9 @@ async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
 /// Deletes the log segments and old logs whose rows are all in committed blocks. Returns the names of old logs that still contain rows.
 async fn delete_covered(shared: &Arc<IngesterState>) -> Vec<String> {
     let _one_at_a_time = shared.cleaning.lock().await;
-    // The order of the next two reads matters. First read how far each log has been loaded into memory, and then which segments the tenants
-    // still need. Only segments up to the first reading are deleted, so a segment that arrives in between is safe.
+    // The order of the next two steps matters. First get the last segment of each log that has been loaded into memory. Then find the
+    // segments whose rows are not flushed yet. No segment after the one from the first step is deleted, so segments that arrive in between
+    // are safe.
     let epochs = shared.apply.epochs();
     let tenants = shared.head.tenants();
     if let Ok(journal) = shared.journal() {

@@ -32,8 +32,8 @@ use crate::small_heads::small_flush_interval;
 
 /// Maximum number of damaged logs that are named in query results. Further ones are only counted.
 const DAMAGED_LOGS_MAX: usize = 100;
-/// `ingester.head-bytes-max` is divided by this number to get the size of the cache of query results, so 4 means a quarter. The cache holds
-/// trees of call paths. These need about a fifth of the memory of the symbols from which they are built.
+/// The size of the cache of query results is `ingester.head-bytes-max` divided by this number. The cache holds call trees. A service's call
+/// tree needs about a fifth as much memory as its symbol table.
 const RESULTS_SHARE: u64 = 4;
 
 /// The shared state of one ingester. While this ingester recovers or queries the write-ahead log of another ingester, a separate instance
@@ -135,8 +135,8 @@ impl IngesterState {
     /// Returns the key by which a retried push of a profile is recognised.
     ///
     /// After a tenant is erased, a new tenant with the same name must be able to push the same profile again. So the key includes how often
-    /// this process has seen the tenant erased. A stored number also tells such tenants apart, but it is still unknown while logs are
-    /// replayed.
+    /// this process has seen a tenant of that name erased. `TenantLife` would also tell the two tenants apart, but it is not yet known
+    /// while logs are replayed.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.tenant_erasure_count(tenant), service_name, id)
     }
@@ -181,10 +181,11 @@ impl IngesterState {
         self.claimed_logs.lock().insert(log.to_owned());
     }
 
-    /// Whether this process may close the marks of a write-ahead log.
+    /// Whether this process may remove the marks of a write-ahead log. A mark is a catalog entry that directs a tenant's queries to the
+    /// log's ingester.
     ///
     /// This process must be responsible for the log, so that it knows which rows are not yet in blocks. The log must also be undamaged. The
-    /// marks of a damaged log stay open, so that queries keep getting the warning about the damage.
+    /// marks of a damaged log are kept, so that queries keep getting the warning about the damage.
     pub(crate) fn may_close_marks_of(&self, log: &str) -> bool {
         self.claimed_logs.lock().contains(log) && !self.damaged_logs.lock().contains(log)
     }
@@ -198,7 +199,8 @@ impl IngesterState {
         }
     }
 
-    /// Returns the highest segment of this write-ahead log that any tenant's catalog is known to record as stored in blocks, or 0.
+    /// Returns the last segment of this write-ahead log whose rows are in blocks, or 0 if none is known. It is the highest value in the
+    /// tenants' catalogs that this process has read so far.
     pub(crate) fn known_covered_segment(&self, log: &str) -> u64 {
         self.covered.lock().get(log).copied().unwrap_or_default()
     }
@@ -228,8 +230,8 @@ impl IngesterState {
         self.head.open_tenant(tenant, state.version, &state.covered)
     }
 
-    /// Takes over the list of damaged write-ahead logs from `of`, the state in which another ingester's logs were recovered. Query results
-    /// then keep reporting the damage.
+    /// Moves the names of damaged write-ahead logs from `of` into this state, so that query results keep reporting the damage. `of` is the
+    /// temporary state that was used to recover a dead ingester.
     pub(crate) fn adopt_damaged_logs(&self, of: &Self) {
         let damaged = std::mem::take(&mut *of.damaged_logs.lock());
         self.damaged_logs.lock().extend(damaged.into_iter().take(DAMAGED_LOGS_MAX));

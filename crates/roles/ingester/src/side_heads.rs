@@ -128,8 +128,8 @@ impl SideHeads {
             let version = request.catalog_version;
             return Err(to_status(IngesterError::StaleCatalog { tenant, version }));
         }
-        // Check the catalog only after reading the log. It then lists the blocks of every segment that was deleted before or during the
-        // read.
+        // Read the catalog after the log, not before. The log's owner deletes a segment only after committing its block. So the catalog
+        // then reveals any rows that were flushed and deleted before this read reached them.
         check_watermarks(own, missing, &request).await.map_err(to_status)?;
         own.metrics.answers_for_others_total.inc();
         query::answer(own, &side.shared.head, request).await

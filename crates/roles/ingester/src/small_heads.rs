@@ -20,12 +20,12 @@ const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
 /// Maximum number of log segments that may be kept because a tenant's flush is postponed. At four segments a second, this is about two
 /// hours.
 const SEGMENTS_MAX: u64 = 30_000;
-/// The write-ahead log cannot be deleted while it holds rows whose flush is postponed. `log.bytes-max` is divided by this number to limit
-/// how much of the log is kept for that reason.
+/// Postponed flushes may keep at most `log.bytes-max` divided by this number in the write-ahead log. The limit is needed because log
+/// segments cannot be deleted until their rows are flushed.
 const LOG_SHARE: u64 = 8;
-/// The rows whose flush is postponed may use at most an eighth of `ingester.head-bytes-max` in total. This constant is that divisor. The
-/// limit lets another ingester load these rows if it must answer queries in place of this one. It has a quarter of its limit for that
-/// (`side_heads.rs`).
+/// Rows whose flush is postponed may use at most `ingester.head-bytes-max` divided by this number, over all tenants. If this ingester
+/// becomes unreachable, another one must load these rows to answer queries. That ingester has only a quarter of its own memory limit
+/// available for them (`side_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);

@@ -9,7 +9,7 @@ use flamelake_wire::admin::TenantLimitValues;
 /// Version of the query API (docs/compatibility/wire.md#version-and-feature-flags).
 const QUERIER_API: u64 = 1;
 
-/// Returns the name, state and description of every flag that clients know, sorted by name
+/// Returns every feature flag that clients know as `(name, is_enabled, description)`, sorted by name
 /// (docs/compatibility/wire.md#version-and-feature-flags).
 fn flags(has_rules: bool) -> [(&'static str, bool, &'static str); 4] {
     [
@@ -20,7 +20,7 @@ fn flags(has_rules: bool) -> [(&'static str, bool, &'static str); 4] {
     ]
 }
 
-/// Registers the methods for feature flags and the version on the public port.
+/// Returns the public RPC routes that report the feature flags and the API version. `has_rules` says whether recording rules are enabled.
 pub(crate) fn rpc(has_rules: bool) -> RpcRouter {
     RpcRouter::new()
         .with_unary_method(

@@ -8,13 +8,13 @@ use flamelake_runtime::query_memory::{MemoryReservation, run_within_memory_budge
 
 use crate::merge::run_blocking;
 
-/// The bytes of memory per node that are needed to truncate a call tree. They hold the node's total value and its index in the output. They
-/// also hold a second copy of the total, for finding the smallest total that is kept.
+/// The working memory needed to truncate a call tree, in bytes per node. It holds the node's total value, its index in the output, and a
+/// copy of the total. The copies are used to find the threshold below which nodes are dropped.
 const CUT_NODE_BYTES: usize = 20;
 /// The estimated bytes of memory for each node that a flame graph shows. This covers the node's data, its name, and the JSON of both.
 const DRAWN_NODE_BYTES: usize = 320;
-/// The tree size, in nodes, from which the nodes to be drawn are counted before memory is reserved for a flame graph. For smaller trees,
-/// the request's `max_nodes` is a good enough estimate.
+/// For a call tree with at least this many nodes, the querier counts the nodes that the flame graph will show, to reserve the right amount
+/// of memory. For smaller trees, the request's `max_nodes` is a good enough estimate.
 const COUNTED_NODES_MIN: usize = 50_000;
 /// How many bytes of memory a response needs for each byte of its encoded pprof profile. This covers the decoded message with its 64-bit
 /// ids, and the same message as JSON.

@@ -87,8 +87,8 @@ pub(crate) struct CheckedSeries {
     pub(crate) average: bool,
     /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
-    /// The milliseconds to add to the timestamp of each returned point. It is normally 0. If the range contains hourly sums, the query
-    /// reads its points 1 ms early, and a shift of 1 corrects that. See [`HourlySums::align`].
+    /// The milliseconds to add to the timestamp of each returned point: 1 if old profiles in the range are stored as one sum per hour,
+    /// otherwise 0. Such a query starts 1 ms early, so that each hour's sum falls into the right point. See [`HourlySums::align`].
     pub(crate) shift_ms: i64,
 }
 
@@ -208,7 +208,7 @@ fn step_ms(seconds: f64) -> Result<i64, StatusError> {
     if seconds.is_nan() || seconds < 0.001 {
         return Err(StatusError::invalid_argument("step must be >= 1ms"));
     }
-    // The cast truncates and saturates, so a huge step simply gives one bucket.
+    // The cast rounds down and saturates instead of overflowing. So a huge step is valid, and puts the whole time range into one point.
     Ok(((seconds * 1000.0) as i64).max(1))
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct CoverageInput {
     pub(crate) selections: Vec<ProfileSelectionCriteria>,
     pub(crate) profile_ids: Vec<ProfileId>,
     pub(crate) group_by: Vec<String>,
-    /// The step of the series. With `None`, it is chosen from the length of the range.
+    /// The time between two points of the resulting series, in milliseconds. With `None`, it is chosen from the length of the range.
     pub(crate) step_ms: Option<i64>,
     /// If true, the answer may add up similar processes of a service instead of listing each one. Such a sum is called a pool.
     pub(crate) may_pool: bool,
@@ -60,8 +60,8 @@ impl Querier {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
-                // The answer was too large. So far, each point of the chart was read as several shorter time buckets. Retry with one bucket
-                // per point, which still gives the chart all its points.
+                // The answer was too large. The query asked for time buckets that are shorter than one step of the chart. Retry with one
+                // bucket per step, which shrinks the answer but keeps every point of the chart.
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.
                 Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {

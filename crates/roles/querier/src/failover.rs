@@ -63,8 +63,8 @@ impl FailoverDeadline {
             biased;
             answer = self.retry_until_deadline(member, request) => answer,
             () = self.until_removed(&member.name) => {
-                // The ingester has left the cluster and its rows are now in blocks, so the error must make the querier plan again.
-                // `Unavailable` normally does that. But if partial results are allowed (`until` is zero), it would only leave these rows
+                // The ingester has left the cluster and its rows are now in blocks, so the querier must plan the query again. Choose an
+                // error code that makes it do so. If partial results are allowed (`until` is zero), `Unavailable` would just leave the rows
                 // out of the answer, so use `FailedPrecondition`.
                 let code = if self.until.is_zero() { ErrorCode::FailedPrecondition } else { ErrorCode::Unavailable };
                 Err(StatusError::new(code, format!("ingester {} left the ring while the query was running", member.name)))

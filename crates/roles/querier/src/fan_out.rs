@@ -160,8 +160,8 @@ impl FanOut {
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
-                // Ingesters join and leave rarely, so this retry is unlikely to loop. Before the deadline, it does not count towards
-                // `REPLANS_MAX`.
+                // The set of ingesters changes rarely, so planning again for this reason is unlikely to repeat. Until the deadline, such
+                // attempts therefore do not count towards `REPLANS_MAX`.
                 ReplanCause::RingChanged if self.clock.monotonic() < until => continue,
                 ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }
@@ -174,12 +174,14 @@ impl FanOut {
         }
     }
 
-    /// Returns the cause if a new plan can fix the error. `epoch` is the ring's epoch when the query was planned.
+    /// Returns why the query should be planned again, or `None` if that cannot fix `error`. `epoch` is the version of the cluster's member
+    /// list with which the query was planned.
     fn replan_cause(&self, error: &StatusError, epoch: u64) -> Option<ReplanCause> {
         match error.code {
             ErrorCode::FailedPrecondition => Some(ReplanCause::RowsFlushed),
             ErrorCode::NotFound => Some(ReplanCause::BlockMissing),
-            // The ingester may have shut down cleanly. Retry with the newer ring.
+            // The ingester may have shut down cleanly, because the cluster's member list has changed since the query was planned. Retry
+            // with the new list.
             ErrorCode::Unavailable if self.ingesters.all().epoch > epoch => Some(ReplanCause::RingChanged),
             _ => None,
         }

@@ -52,7 +52,7 @@ struct Group {
     /// The estimated number of rows to read from these blocks. This number is already included in the load that [`Traffic`] records for the
     /// store-gateway.
     expected_work: u64,
-    /// The number of store-gateways that are queried concurrently, including this one.
+    /// The number of store-gateways among which the blocks were divided, including this one. They are queried concurrently.
     calls: usize,
 }
 

@@ -174,7 +174,8 @@ impl PartitionHead {
         }
     }
 
-    /// Finds or adds a series. Its labels are built only if the fingerprint is new.
+    /// Returns the index of the series with this `fingerprint` (a hash of its labels), and adds the series if it is new. `labels` is called
+    /// only for an unknown fingerprint. The memory of a new series is added to `growth`.
     fn find_or_add_series(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut u64) -> u32 {
         if let Some(at) = self.by_fingerprint.get(&fingerprint) {
             return *at;
@@ -212,7 +213,8 @@ impl AppendBuffers {
         new.clear();
         let sample = |at: &u64| *at as u32 as usize;
         let value = |at: &u64| frame.sample_values[sample(at) * columns + column];
-        // The loop is branch-free, because the zeros of a heap profile are unpredictable.
+        // Keep the samples with a non-zero value. The loop avoids an `if`, because zeros occur at random in heap profiles, so the CPU would
+        // often mispredict the branch.
         self.kept.resize(self.order.len(), 0);
         let kept = &mut self.kept[..];
         let mut count = 0;
@@ -247,8 +249,8 @@ fn profile_row(frame: &ProfileFrame, total: i64) -> ProfileRow {
 pub(crate) struct Generation {
     /// The name of the log, `<ingester>/<epoch>`. The epoch is the id of one log of that ingester.
     pub(crate) log: String,
-    /// The last log segment before this batch of rows. When the batch is committed, the catalog's blocks should already contain the log up
-    /// to exactly this segment.
+    /// The exclusive start of this batch's range of log segments. For example, it is 7 if the previous flush stored the log up to segment
+    /// 7. When this batch is committed, the catalog should record exactly this segment as the last one in blocks.
     pub(crate) from: u64,
     /// Inclusive end of the range of log segments: the last segment from which rows of this tenant were added.
     pub(crate) to: u64,

@@ -83,7 +83,7 @@ impl SymbolAccount {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Records that the size of a table has changed.
+    /// Records that the size of a symbol table has changed from `before` to `after` bytes.
     pub(crate) fn resize(&self, before: u64, after: u64) {
         if after > before {
             self.bytes.fetch_add(after - before, Ordering::Relaxed);

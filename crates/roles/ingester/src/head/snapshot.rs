@@ -212,7 +212,8 @@ struct UnpackBuffers {
     values: Vec<i64>,
 }
 
-/// Decodes a run of adjacent profiles into a batch. The batch's sample ranges are relative to the first sample of the run.
+/// Decodes the adjacent profiles `run` of `chunk` into a batch of samples for a query. The sample indexes in the batch start at 0 for the
+/// first of these profiles.
 fn batch<'a>(
     series: u32,
     chunk: &'a Chunk,

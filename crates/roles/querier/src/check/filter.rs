@@ -9,12 +9,12 @@ use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ProfileId, StatusError};
 use hex::FromHex;
 
-/// The maximum number of ids in one selector.
+/// The maximum number of profile ids, span ids or trace ids that a request may select. It applies to each kind separately.
 const IDS_MAX: usize = 10_000;
-/// The maximum number of stack frames in a call site.
+/// The maximum number of stack frames in `call_site`, the call path by which a request selects stacks.
 const CALL_SITE_MAX: usize = 4096;
 
-/// The sample filter of a request, before validation.
+/// The fields of a request that select or rewrite samples within the matching profiles, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SampleFilterInput {
     /// The ids of the profiles to select, as UUIDs.

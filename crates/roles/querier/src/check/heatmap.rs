@@ -13,7 +13,7 @@ pub(crate) struct HeatmapInput {
     pub(crate) label_selector: String,
     pub(crate) start: i64,
     pub(crate) end: i64,
-    /// The step in seconds.
+    /// The width of one column of the heatmap, in seconds.
     pub(crate) step: f64,
     pub(crate) group_by: Vec<String>,
     /// Whether profiles or spans are counted, as a value of the protobuf enum `querier.v1.HeatmapQueryType`.

@@ -48,8 +48,8 @@ pub(super) struct SideReader<'a> {
     pub(super) reading: Option<AggregatedProfileValue>,
     pub(super) notes: Vec<QueryResultCaveat>,
     selection: ResolvedSelection<'a>,
-    /// The total value of the selected profiles, before any filter drops samples. It is the denominator for the share that the filters
-    /// keep. Each time range adds its rate times its seconds, or its average times its number of profiles.
+    /// The total value of the selected profiles over all time ranges, before any filter drops samples. The value left after filtering is
+    /// divided by it, which gives the fraction that the filters keep.
     value: f64,
     /// Whether only some samples of each profile are selected, by a stack filter or by a selector on span or trace ids.
     is_part: bool,
@@ -58,8 +58,8 @@ pub(super) struct SideReader<'a> {
     processes: BTreeMap<u64, ProcessCost>,
     /// When the first and the last profile of each process began.
     process_times: BTreeMap<u64, (i64, i64)>,
-    /// The periods that have profiles. Each entry has the start of the first profile, the start of the last profile, and the length of time
-    /// that the profiles stand for. All are in milliseconds.
+    /// The periods that have profiles, as `(first_ms, last_ms, covered_ms)`. The first two are the start times of the period's first and
+    /// last profile. The third is how much of the processes' running time these profiles represent.
     spans: Vec<(i64, i64, i64)>,
     /// The query memory that is reserved for the complete call trees of the baseline or the candidate.
     charge: MemoryReservation,
@@ -135,8 +135,9 @@ impl<'a> SideReader<'a> {
             ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
-        // The call trees must add up to the total that `join_consecutive_reports` computes over all time ranges. So weight each range in
-        // the same way: by its seconds for a rate, or by its number of profiles for an average.
+        // The baseline or the candidate can have several time ranges, whose call trees are added up later. Weight this range by its seconds
+        // for a rate, or by its number of profiles for an average. `join_consecutive_reports` uses the same weights, so the trees match the
+        // total that it computes.
         let weight = if total.measure == AggregationMethod::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
         self.selection.append(selection);
@@ -181,14 +182,15 @@ impl<'a> SideReader<'a> {
         }
     }
 
-    /// Reads the complete call trees of the baseline or the candidate, each with the factor by which its values must be multiplied. Also
-    /// returns the total cost and the cost per process, which `read_coverage` has read earlier.
+    /// Reads the complete call trees of the baseline or the candidate. Each set of trees comes with a weight: multiply its values by that
+    /// weight before adding up the sets. Also returns the total cost and the cost per process, which `read_coverage` has read earlier.
     pub(super) async fn read_whole(&mut self) -> Result<(ProfileSetCosts, Vec<(CallTreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
         let mut side = ProfileSetCosts { reading: self.reading.clone(), processes, ..ProfileSetCosts::default() };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
-        // Reserve memory for the full size of the trees, because the comparison table needs that much to merge their call paths.
+        // The comparison merges the call paths of these trees into one table, which needs as much memory as the trees themselves. Reserve
+        // that amount.
         self.charge = charge;
         self.charge.resize_to_bytes(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
         if let Some(reading) = side.reading.as_mut().filter(|_| self.is_part && self.value > 0.0) {

@@ -3,13 +3,13 @@
 use flamelake_model::function_series::FunctionSeriesQuery;
 use flamelake_model::{StatusError, TimestampMs};
 
-/// The maximum number of points in a grid.
+/// The maximum number of timestamps in one time series of a response.
 const POINTS_MAX: i128 = 11_000;
-/// The maximum number of values in one response. A function's cost with and without its callees at one point in time counts as a single
-/// value.
+/// The maximum number of values in one response, counted as series times points. The self cost and the total cost of a point together count
+/// as one value.
 const VALUES_MAX: usize = 2_000_000;
 
-/// The timestamps `start, start + step, …`.
+/// The evenly spaced timestamps of a time series response: `start`, `start + step`, and so on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grid {
     start: i64,

@@ -1,7 +1,7 @@
 //! Time series of the costliest functions in a range.
 //!
-//! The first query sums all functions in a single bucket. The second fetches the time series of the costliest ones only, which keeps the
-//! answer small however many functions a program has.
+//! This takes two queries. The first gets each function's total over the whole range. The second fetches the time series of the costliest
+//! ones only, which keeps the answer small however many functions a program has.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -29,8 +29,9 @@ pub(crate) struct TopFunctions {
     pub(crate) totals: Vec<AllFunctionsTotalSeries>,
     /// The number of functions before the limit was applied. A function counts once per group.
     pub(crate) found: usize,
-    /// The milliseconds to add to the timestamp of each point: 0 or 1. It is 1 if old profiles in the range are stored as one sum per hour,
-    /// because the query then starts 1 ms early. See [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
+    /// The milliseconds to add to the timestamp of each point: 1 if old profiles in the range are stored as one sum per hour, otherwise 0.
+    /// Such a query starts 1 ms early, so that each hour's sum falls into the right point. See
+    /// [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
     pub(crate) shift_ms: i64,
 }
 

@@ -18,9 +18,10 @@ const POPULAR_ABOVE: u32 = 16;
 const IMBALANCE: u64 = 2;
 /// The fixed cost of querying a block, expressed as a number of rows.
 const BLOCK_WORK: u64 = 1000;
-/// The maximum number of blocks that are remembered. At this number, the counts are halved early.
+/// The maximum number of blocks for which recent queries are counted. When it is reached, all counts are halved at once, and blocks whose
+/// count drops to 0 are forgotten.
 const BLOCKS_MAX: usize = 32_768;
-/// How long a silent store-gateway is the last choice, so that not every query waits for it.
+/// How long a store-gateway that has not answered a ping is tried only after all others. This keeps further queries from waiting for it.
 const AVOID_FOR: Duration = Duration::from_secs(5);
 /// Limits how often the querier repeats a slow call on a second store-gateway. Each repeat uses one permit. The querier gains a permit
 /// after each interval of this length, and holds at most [`REPEATS_SAVED_MAX`].
@@ -94,7 +95,8 @@ impl Traffic {
         }
     }
 
-    /// Makes a store-gateway the last choice for a while. Returns false if it already was.
+    /// Records that a store-gateway has not answered a ping, so that it is tried last for `AVOID_FOR`. Returns `false` if it was already
+    /// being avoided.
     pub(super) fn record_silence(&mut self, gateway: &str, now: Duration) -> bool {
         self.silent_until.insert(gateway.to_owned(), now + AVOID_FOR).is_none_or(|until| now >= until)
     }
@@ -115,7 +117,8 @@ impl Traffic {
         self.repeats_restored_at = self.repeats_restored_at.saturating_sub(REPEAT_EVERY);
     }
 
-    /// Halves the counts once per elapsed half-life, and removes the entries that reach 0.
+    /// Makes old queries count less. Halves the query count of each block and the load of each store-gateway once per elapsed `HALF_LIFE`,
+    /// and removes the entries that reach 0.
     fn age(&mut self, now: Duration) {
         let due = now.saturating_sub(self.halved_at).as_secs() / HALF_LIFE.as_secs();
         let halvings = due.max(u64::from(self.blocks.len() >= BLOCKS_MAX)).min(31);
