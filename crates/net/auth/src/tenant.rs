@@ -63,7 +63,7 @@ impl RequestTenants {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
-                "{query_name} takes exactly one tenant, but the request names {} in the header X-Scope-OrgID",
+                "{query_name} takes exactly one tenant, but the request names {} tenants in the header X-Scope-OrgID",
                 tenants.len()
             ))),
         }

@@ -16,9 +16,9 @@ use parking_lot::RwLock;
 
 use crate::{AccessRight, AccessRights, SignedInUser, TenantScope, TokenGrant};
 
-/// Larger files are refused without being read. This is enough for 100,000 tokens.
+/// Maximum size of the tokens file, which is enough for 100,000 tokens. A larger file is refused without being read.
 const FILE_BYTES_MAX: u64 = 16 << 20;
-/// Makes tokens recognisable, for example to secret scanners.
+/// The prefix of generated access tokens. It makes them recognisable, for example to secret scanners.
 const PREFIX: &str = "flk_";
 const DELETED_MAX: usize = 10_000;
 const TOKEN_RANDOM_BYTES: usize = 32;
@@ -28,7 +28,7 @@ const EXACT_PREFIX: &str = "sha256:";
 
 type Hash = [u8; 32];
 
-/// Starts a line that defines the rights of a group.
+/// The prefix of a line in the tokens file that defines the rights of a group of users.
 const GROUP_PREFIX: &str = "group:";
 
 /// The token or user group to which a line of the tokens file applies.
@@ -144,7 +144,8 @@ impl TokensFile {
         if self.state.read().text == text {
             return Ok(false);
         }
-        // A file can be blank for a moment while a tool rewrites it. To revoke all tokens on purpose, the operator leaves a comment in it.
+        // Reject a blank file, because it may be blank only for a moment while a tool rewrites it. To revoke all tokens on purpose, an
+        // operator writes a file that contains only a comment.
         if text.trim().is_empty() && self.token_and_group_count() > 0 {
             return Err(TokensFileError::Empty { path: self.path.clone() });
         }
@@ -207,7 +208,8 @@ impl TokensFile {
     }
 
     /// Returns the identity of a signed-in user, with the combined rights and tenants of their groups. If some groups have the `needed`
-    /// right, only those count. Otherwise, `delete` from a group for tenant A would also apply to tenant B of a read-only group.
+    /// right, only those groups are combined. For example, a user may delete in tenant A through one group and only read tenant B through
+    /// another. Combining both would allow deletes in B.
     pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<AccessRight>) -> Option<Identity> {
         let grants = Arc::clone(&self.state.read().grants);
         let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
@@ -226,7 +228,7 @@ impl fmt::Debug for TokensFile {
     }
 }
 
-/// Whether a text has the form of a generated token or of a session, valid or not.
+/// Whether `text` looks like a generated access token or a session token, judged by its prefix and length. It need not be valid.
 pub(crate) fn looks_like_token(text: &[u8]) -> bool {
     text.len() > TOKEN_RANDOM_BYTES
         && [PREFIX, crate::session::SESSION_PREFIX].iter().any(|prefix| text.starts_with(prefix.as_bytes()))
@@ -275,7 +277,7 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
         Ok::<_, String>(Identity { grant, name: words.collect::<Vec<_>>().join(" ").into(), is_exact })
     };
     if let Some(group) = digits.strip_prefix(GROUP_PREFIX) {
-        // Spaces separate the fields of a line, so a group name writes them as `%20`.
+        // Decode the group name. A space in it is written as `%20`, because spaces separate the fields of a line.
         let group = group.replace("%20", " ").replace("%25", "%");
         return Ok((Holder::Group(group), identity(true, words)?));
     }

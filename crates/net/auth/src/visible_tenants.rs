@@ -8,7 +8,7 @@ use crate::TenantScope;
 /// visible.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum VisibleTenants {
-    /// The metrics show no tenant by name.
+    /// The caller sees no metrics that name a tenant.
     #[default]
     None,
     /// The tenants that the token may query or administer.

@@ -30,8 +30,8 @@ pub struct HttpOptions {
     pub redirects: RedirectPolicy,
     /// The trusted CA certificates and the client certificate.
     pub certificates: HttpClientCertificates,
-    /// If true, building the client fails on a machine without CA certificates. If false, the client then supports only
-    /// plain HTTP.
+    /// Decides what happens on a machine without CA certificates. If true, building the client fails. If false, the client is built but
+    /// supports only plain HTTP.
     pub needs_tls: bool,
     /// Default headers, which are added to each request that does not set a header of the same name.
     pub headers: HeaderMap,
@@ -92,7 +92,7 @@ fn with_proxies(builder: ClientBuilder) -> ClientBuilder {
     let address = |name| read(name).filter(|url| !url.is_empty()).or_else(|| read("ALL_PROXY"));
     let direct = NoProxy::from_string(&format!("{THIS_MACHINE},{}", read("NO_PROXY").unwrap_or_default()));
     let proxies = [address("HTTP_PROXY").map(Proxy::http), address("HTTPS_PROXY").map(Proxy::https)];
-    // Ignore invalid proxy URLs, so that they do not break requests to this machine.
+    // Skip proxy URLs that are unset or invalid. Failing on an invalid one would also break requests to localhost, which use no proxy.
     let proxies = proxies.into_iter().flatten().flatten();
     proxies.fold(builder.no_proxy(), |builder, proxy| builder.proxy(proxy.no_proxy(direct.clone())))
 }

@@ -38,7 +38,8 @@ pub struct EtcdMemberStore {
 }
 
 impl EtcdMemberStore {
-    /// Loads the TLS files, but does not connect yet. An error names the invalid configuration key.
+    /// Creates the store and loads the TLS files, without connecting yet. If the configuration is invalid, the error states which key is
+    /// wrong.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {
         let endpoints = Endpoints::new(connect::Settings::new(&config.etcd)?, clock);
         Ok(Self { endpoints, keys: Keys::new(&config.etcd.prefix), granted_seconds: AtomicU64::new(0) })

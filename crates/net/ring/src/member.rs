@@ -19,7 +19,7 @@ const ID_BYTES_MAX: usize = 128;
 pub struct MemberId(String);
 
 impl MemberId {
-    /// Validates a name. The error explains the rule.
+    /// Parses a member id. If `text` is invalid, the error states which ids are allowed.
     pub fn parse(text: &str) -> Result<Self, String> {
         let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > ID_BYTES_MAX || matches!(text, "." | "..") || !text.chars().all(good) {

@@ -259,8 +259,8 @@ impl Registrar {
                 own.tokens.clone_from(&before.tokens);
                 own.read_only_since_ms = before.read_only_since_ms;
             }
-            // Save the chosen tokens only after the commit has succeeded. A failed commit means that the member list may have changed, and
-            // these tokens would then divide the ring unevenly.
+            // Choose this member's positions on the hash ring (tokens), but do not save them in `own` before the commit has succeeded.
+            // After a failed commit, the member list may have changed, so the next attempt must choose them again.
             let tokens = self.tokens(own, &view);
             let renewed_at = self.shared.now();
             let lease = self.ensure_lease(own).await?;
@@ -355,7 +355,7 @@ impl Registrar {
                 () = self.shared.own_keys_changed.notified() => {}
                 () = self.shared.clock.sleep(heartbeat_interval(&self.shared.clock, self.shared.config.lease_ttl)) => {}
             }
-            // A heartbeat is not cancelled at shutdown, because its calls end within their timeout.
+            // Let a running heartbeat finish even at shutdown. It cannot hang, because each of its calls to the member store has a timeout.
             match self.heartbeat().await {
                 Ok(()) if failing => {
                     info!("renewing this process's lease in etcd works again");
@@ -423,8 +423,8 @@ impl Registrar {
         let lease = self.ensure_lease(own).await?;
         let transaction = MemberStoreTransaction {
             guards: vec![
-                // Other members may have joined while this process was shown as down. This precondition makes the transaction fail if the
-                // member list has changed since `view` was read. So after a success, `view` certainly includes all those members.
+                // Require that the member list has not changed since `view` was read. A successful commit then proves that `view` includes
+                // every member that joined while this process was shown as down.
                 RevisionPrecondition::Epoch(view.epoch_revision()),
                 RevisionPrecondition::Member(id.clone(), stored.revision),
                 RevisionPrecondition::Alive(id.clone(), view.alive_revision(&id)),

@@ -1,4 +1,4 @@
-//! The metrics of the ring.
+//! The Prometheus metrics of cluster membership.
 
 flamelake_runtime::metrics! {
     pub(crate) struct Metrics {

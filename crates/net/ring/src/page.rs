@@ -20,7 +20,7 @@ use crate::ring::{ForgetMemberOutcome, RingHandle};
 /// The content security policy. The page has inline styles and a form, but no scripts.
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-/// The part of the response to `--accept-loss` that describes which data is lost.
+/// Describes which data is lost when an operator removes a dead member with `--accept-loss`. It is part of the response to that request.
 const LOST: &str = "acknowledged profiles that were only in its write-ahead log, and not yet in blocks, are lost";
 
 /// The ring's routes. Serve them on the admin port only, because `POST /ring/forget` changes the cluster.

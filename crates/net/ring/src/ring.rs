@@ -31,7 +31,8 @@ pub struct RingDeps {
     pub registry: Registry,
 }
 
-/// Keeps this process's view of the members up to date. Stops following the store when dropped.
+/// This process's connection to the cluster's member list. It watches the member store and keeps a local copy of the list up to date, until
+/// it is dropped.
 #[derive(Debug)]
 pub struct Ring {
     handle: RingHandle,
@@ -237,8 +238,8 @@ impl RingHandle {
     }
 }
 
-/// Logs an audit record of an operator's request to remove a dead member, and returns `what`. Fails with a conflict instead if the
-/// request's transaction was not `committed`.
+/// Writes the audit log entry for an operator's request to remove a dead member, and returns the outcome `what`. If `committed` is false,
+/// the transaction lost to a concurrent change, so this logs nothing and returns a conflict error.
 fn audit_forget(
     committed: bool,
     member: &MemberId,

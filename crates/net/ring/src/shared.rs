@@ -64,8 +64,8 @@ impl ReaderState {
             let with_log = before.members().iter().filter(|seen| seen.member.log_url.is_some());
             self.remembered.extend(with_log.map(|seen| (seen.member.id.clone(), Arc::clone(&seen.member))));
         }
-        // `origin` is a random id that the first member writes into an empty store, so a changed id reveals data loss. Older releases do
-        // not write this id. So if the store has members, a missing id is normal.
+        // Remember the store's `origin`, a random id whose change reveals that the store has lost its data. If the store is completely
+        // empty, keep the previous id. If it has members but no id, accept that, because older releases do not write one.
         if origin.is_some() || !self.view.members.is_empty() {
             self.origin = origin;
         }
@@ -169,7 +169,8 @@ impl Shared {
         None
     }
 
-    /// Checks whether a member list that was left unused as implausible can be used now. If not, returns the time until the next check.
+    /// Tries again to publish a member list that was held back because it looked like data loss in the member store. Returns the time until
+    /// the next attempt if the list is still held back.
     pub(crate) fn retry_held_view(&self) -> Option<Duration> {
         self.publish(self.view())
     }
@@ -207,7 +208,8 @@ impl Shared {
         self.changed.send_modify(|count| *count = count.wrapping_add(1));
     }
 
-    /// Members that have been down for `ring.forget-after` or that an operator has marked for recovery.
+    /// Returns the members that count as lost: those that have been down for at least `ring.forget-after`, and those whose recovery an
+    /// operator has requested.
     pub(crate) fn lost(&self) -> Vec<Arc<ClusterMemberRecord>> {
         let now = self.clock.monotonic();
         let state = self.state.lock();

@@ -23,12 +23,13 @@ pub struct MemberStatus {
 }
 
 impl MemberStatus {
-    /// Creates the status of a member. [`RingSnapshot::new`] later determines whether the member can read the storage format.
+    /// Creates the status of a member. [`RingSnapshot::new`] later checks whether the member's release is new enough to read the cluster's
+    /// catalogs.
     pub fn new(member: Arc<ClusterMemberRecord>, healthy: bool, is_recovery_requested: bool) -> Self {
         Self { member, healthy, forget: is_recovery_requested, is_outdated: false }
     }
 
-    /// Whether the member can be given work: it is alive and `ACTIVE`, and can read the storage format.
+    /// Whether the member can be given work: it is alive and `ACTIVE`, and its release is new enough to read the cluster's catalogs.
     pub fn can_be_given_work(&self) -> bool {
         self.healthy && self.member.state == MemberLifecycleState::Active && !self.is_outdated
     }
@@ -62,7 +63,8 @@ impl RingSnapshot {
     /// Builds a snapshot from members in any order. `epoch` counts the changes of membership.
     pub fn new(epoch: u64, mut members: Vec<MemberStatus>) -> Self {
         members.sort_by(|a, b| a.member.id.cmp(&b.member.id));
-        // Once any member has seen a catalog in a newer format, the members that cannot read it get no more work.
+        // Find the newest catalog format that any member has seen. Members whose release cannot read that format are outdated and get no
+        // more work.
         let stored = members.iter().filter_map(|seen| seen.member.announcement.stored_format).max().unwrap_or(1);
         members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.newest_readable_format_version() < stored);
         let [ingesters, gateways, compactors] =

@@ -1,4 +1,4 @@
-//! The number of ingesters over which a tenant or service is spread. Distributors publish it in their ring records
+//! Rules that set over how many ingesters the profiles of a tenant or service are spread. Distributors publish them in their member records
 //! (docs/design/pushes.md#routing).
 
 use serde::{Deserialize, Serialize};
@@ -10,10 +10,10 @@ pub struct IngesterCountRule {
     /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring
     /// ([`HashRingPosition`](crate::HashRingPosition)).
     pub key: u32,
-    /// The number of ingesters, which is a power of two.
+    /// The minimum number of ingesters over which the tenant's or service's profiles are spread. It is a power of two.
     pub shards: u32,
-    /// The inclusive start, in Unix seconds.
+    /// The start of the range of profile timestamps to which the rule applies, in Unix seconds (inclusive).
     pub from_s: i64,
-    /// The exclusive end, in Unix seconds.
+    /// The end of the range of profile timestamps to which the rule applies, in Unix seconds (exclusive).
     pub until_s: i64,
 }

@@ -56,7 +56,7 @@ pub struct MemberStoreListing {
     pub keys: Vec<MemberStoreKeyChange>,
 }
 
-/// What one transaction changed.
+/// The keys that one transaction changed in the member store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStoreChangeBatch {
     /// The revision of the store after the transaction.
@@ -106,7 +106,7 @@ pub struct MemberStoreTransaction {
     pub writes: Vec<MemberStoreWrite>,
 }
 
-/// The changes after a revision. The stream ends after an error, and the caller must list the keys again.
+/// A stream of the member store's changes after a given revision. It ends after an error, and the caller must then list the keys again.
 pub type MemberStoreChangeStream = BoxStream<'static, Result<MemberStoreChangeBatch, MemberStoreError>>;
 
 /// A store for the ring's keys. Every call returns or fails within seconds, and is safe to cancel.

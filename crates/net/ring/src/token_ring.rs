@@ -9,7 +9,7 @@ use crate::tokens::{RING_SIZE, range_len};
 pub struct TokenRing {
     /// Pairs of a token (a position on the hash ring) and the index of its member, sorted by token, without duplicate tokens.
     tokens: Vec<(u32, u32)>,
-    /// The zone of each member as a number.
+    /// The zone of each member, by member index. Each zone name is replaced by a number.
     zones: Vec<u32>,
     zone_count: usize,
 }

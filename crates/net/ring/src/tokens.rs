@@ -9,7 +9,7 @@ use std::collections::BinaryHeap;
 
 use crate::member::{ClusterMemberRecord, RING_TOKENS_PER_MEMBER_MAX};
 
-/// The number of keys on the ring.
+/// The number of positions on the hash ring.
 pub(crate) const RING_SIZE: u64 = 1 << 32;
 
 /// Chooses `token_count` positions on the hash ring (tokens) for a joining member, and returns them sorted. It starts from the member's
@@ -51,7 +51,7 @@ pub fn choose_ring_tokens(
     kept
 }
 
-/// Reduces `kept` to at most `count` tokens, dropping them evenly across the ring.
+/// Reduces `kept`, a member's positions on the hash ring (tokens), to at most `count`. The dropped ones are evenly spread over the list.
 fn trim(kept: &[u32], count: usize) -> Vec<u32> {
     if kept.len() <= count {
         return kept.to_vec();
@@ -59,7 +59,8 @@ fn trim(kept: &[u32], count: usize) -> Vec<u32> {
     (0..count).map(|index| kept[index * kept.len() / count]).collect()
 }
 
-/// Returns the tokens of a cluster's first member. They are evenly spaced, from a start that depends on `seed`.
+/// Returns `count` evenly spaced positions on the hash ring (tokens) for the first member of a cluster. The starting position depends on
+/// `seed`.
 fn spread_evenly(count: usize, seed: u64) -> Vec<u32> {
     let start = (seed >> 32) as u32;
     let mut tokens: Vec<u32> =
@@ -134,7 +135,8 @@ impl Shares {
             let left = self.range(rest, range.end);
             self.ranges[owner].push(left);
             self.push_owner(owner);
-            // The new token owns the start of the divided range. The old token, at the end of the range, keeps the remainder.
+            // Return the position of the new token, which takes the first `took` positions of the range. The existing token at the end of
+            // the range keeps the rest.
             return Some((range.end.wrapping_sub(rest as u32), took));
         }
     }

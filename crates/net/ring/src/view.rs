@@ -82,8 +82,8 @@ impl View {
     }
 }
 
-/// Returns the reason why `view` is implausible after `before`: most members vanished or lost their leases at once, or the version of the
-/// member list decreased. All are signs of a store that was wiped or restored.
+/// Compares the new member list `view` with the previous one, `before`. Returns a description if the change suggests that the store was
+/// wiped or restored. The signs are that most members vanished or lost their leases at once, or that the list's version number decreased.
 pub(crate) fn find_anomaly(before: &RingSnapshot, view: &View) -> Option<String> {
     let members = before.members();
     let there = members.iter().filter(|seen| view.members.contains_key(&seen.member.id)).count();

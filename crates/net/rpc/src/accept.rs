@@ -11,7 +11,7 @@ pub(crate) struct Capabilities {
 }
 
 impl Capabilities {
-    /// Parses all `Accept` headers. The error is the body of the 400 response.
+    /// Parses the client's capabilities from all `Accept` headers. On failure, returns the text for a 400 response.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Self, String> {
         let mut capabilities = Self::default();
         for value in headers.get_all(header::ACCEPT) {

@@ -112,7 +112,8 @@ struct Discarding {
     left: usize,
 }
 
-/// How much of a refused body is read and dropped. Beyond that, the connection is closed.
+/// Maximum number of bytes that are read and discarded from a request body after it has been refused. Beyond that, the connection is
+/// closed.
 const DISCARDED_BYTES_MAX: usize = 64 << 20;
 
 impl<B> BoundedBody<B> {
@@ -211,7 +212,7 @@ where
                     self.share.record_fault(BodyFault::Broken);
                     Poll::Ready(Some(Err(error.into())))
                 }
-                // A refused body must end with an error. Otherwise the handler would take the part that it has read for the whole.
+                // End a refused body with an error. Otherwise the handler would mistake the part that it has read for the complete body.
                 Poll::Ready(None) => Poll::Ready(self.refused.take().map(|refused| Err(refused.error.into()))),
                 Poll::Pending => self.poll_timeout(context).map(|error| {
                     self.share.record_fault(BodyFault::Slow);

@@ -11,9 +11,11 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, h
 use crate::guard;
 use crate::host::{self, AllowedHosts};
 
-/// Browsers set this header on requests to `https` URLs and to the local machine.
+/// The header `Sec-Fetch-Site`, in which a browser states whether a request comes from another site. Browsers send it only to `https` URLs
+/// and to the local machine.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-/// The web UI sets this header. A page of another site could set it only if CORS allowed that, which no port does.
+/// The header `X-Requested-With`, which shows that a request does not come from another site. The web UI sets it. A page of another site
+/// could set it only with permission through CORS, which this server never grants.
 const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const FORWARDED_PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
@@ -50,8 +52,9 @@ fn is_cross_site(uri: &Uri, headers: &HeaderMap) -> bool {
         // `none` means that the user started the request, from the address bar or a bookmark.
         return headers.get_all(FETCH_SITE).iter().any(|site| site != "same-origin" && site != "none");
     }
-    // Older browsers, and all browsers on plain HTTP, send only `Origin`. `Origin` cannot be compared with `Host` if a proxy has replaced
-    // `Host`. So `X-Requested-With` is also accepted as proof that the request comes from the web UI.
+    // Older browsers, and all browsers on plain HTTP, do not send `Sec-Fetch-Site`, so compare `Origin` with `Host` instead. That
+    // comparison fails for the web UI if a proxy has replaced `Host`. So skip it if the request has `X-Requested-With`, which the web UI
+    // sets and other sites cannot.
     let Some(origin) = headers.get(header::ORIGIN).filter(|_| !headers.contains_key(REQUESTED_WITH)) else {
         return false;
     };
@@ -66,8 +69,9 @@ fn is_own_origin(origin: &str, uri: &Uri, headers: &HeaderMap) -> bool {
     let forwarded_port = headers.get(FORWARDED_PORT).and_then(|port| port.to_str().ok());
     server_names(uri, headers).any(|name| {
         let (own_host, own_port) = host::split(name);
-        // Compare the ports. If the request does not reveal this server's port, the browser used the default port of HTTP or HTTPS. A proxy
-        // may have changed the scheme, so either default is accepted: the origin must simply name no port.
+        // Compare the origin's port with this server's port. If the request's headers do not state the server's port, the browser used a
+        // default port (80 or 443). The origin must then have no explicit port. Both defaults are accepted, because a proxy may have
+        // changed the scheme.
         let is_own_port = match own_port.or(forwarded_port) {
             Some(own) => own == port,
             None => explicit_port.is_none(),
@@ -76,7 +80,8 @@ fn is_own_origin(origin: &str, uri: &Uri, headers: &HeaderMap) -> bool {
     })
 }
 
-/// Returns the host of the request and the hosts that proxies report. A page cannot set the proxy headers.
+/// Returns the host names under which the browser may have addressed this server: the request's own host, and the hosts in
+/// `X-Forwarded-Host` and `Forwarded`. A page of another site cannot set these headers.
 fn server_names<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> impl Iterator<Item = &'a str> {
     let lists = |name: &HeaderName| headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
     let by_proxy = lists(&FORWARDED_HOST).flat_map(|list| list.split(',').map(str::trim));

@@ -13,7 +13,7 @@ pub struct CallerAddress {
     pub address: SocketAddr,
 }
 
-/// Why a request does not count as local.
+/// Why a request is not accepted as coming directly from a program on this machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NotLocal {
     /// The connection does not come from a loopback address.
@@ -28,7 +28,7 @@ pub(crate) enum NotLocal {
 }
 
 impl NotLocal {
-    /// The reason, worded for the error response.
+    /// Explains why the request does not count as local, for use in the error response.
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::Address => "this request comes from another address than loopback",

@@ -114,7 +114,7 @@ fn set_fields(fields: Map<String, Value>) -> Map<String, Value> {
 }
 
 fn integral(number: Number) -> Number {
-    /// Above 2⁵³, a double cannot represent every integer.
+    /// The value 2⁵³, up to which an `f64` represents every integer exactly.
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     match number.as_f64() {
         Some(value) if number.is_f64() && value.fract() == 0.0 && value.abs() <= EXACT_MAX => {

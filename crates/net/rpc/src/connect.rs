@@ -128,7 +128,7 @@ fn into_axum(body: ConnectRpcBody) -> Body {
     }
 }
 
-/// The `connectrpc` library identifies a method by its path without the leading slash.
+/// Turns a URL path into the method name that the `connectrpc` library uses, by removing the leading slash.
 fn strip_leading_slash(path: &'static str) -> &'static str {
     path.strip_prefix('/').unwrap_or(path)
 }
@@ -363,8 +363,8 @@ fn streaming_unsupported() -> ConnectError {
     ConnectError::internal("internal error: streaming decompression is not supported")
 }
 
-/// Decompresses a message, and then counts its size against the request's memory limit. Counting afterwards is safe, because each thread
-/// decompresses at most one message at a time.
+/// Decompresses a message, and then counts its size against the request's memory limit. The memory that is not yet counted stays bounded,
+/// because each thread decompresses one message of at most `bytes_max` bytes at a time.
 fn unpack(encoding: ContentEncoding, data: &[u8], bytes_max: usize) -> Result<Bytes, ConnectError> {
     let plain = encoding.decompress(data, bytes_max).map_err(|error| match error {
         BodyDecompressionError::TooLarge(_) => ConnectError::resource_exhausted(error.to_string()),

@@ -11,7 +11,7 @@ use http::{HeaderMap, StatusCode, header};
 
 use crate::HttpError;
 
-/// The supported encodings, as listed in the message and in the `Accept-Encoding` header of a 415 response.
+/// The supported values of `Content-Encoding`. A 415 response lists them in its error message and in its `Accept-Encoding` header.
 pub const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
 
 /// The largest zstd window that a content coding may use (RFC 9659): 2²³ bytes. With a larger one, a few bytes of input could allocate a
@@ -161,8 +161,8 @@ fn read(packed: impl Read, packed_bytes: usize, bytes_max: usize) -> io::Result<
     Ok((plain.len() <= bytes_max).then(|| plain.into()))
 }
 
-/// The readers of `flate2` treat a truncated zlib stream as complete, so this drives the decompressor directly and checks for the end of
-/// the stream.
+/// Decompresses a `deflate` body to at most `bytes_max` bytes. It uses the low-level decompressor and checks for the end of the stream,
+/// because the readers of `flate2` treat a truncated zlib stream as complete.
 fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, BodyDecompressionError> {
     let damaged = BodyDecompressionError::Damaged("deflate");
     let mut stream = Decompress::new(has_zlib_header(packed));
@@ -184,7 +184,8 @@ fn inflate(packed: &[u8], bytes_max: usize) -> Result<Bytes, BodyDecompressionEr
     }
 }
 
-/// A zlib header has compression method 8, and check bits that make its two bytes a multiple of 31.
+/// Whether `packed` starts with a zlib header. Such a header has compression method 8, and its two bytes, read as one number, are a
+/// multiple of 31.
 fn has_zlib_header(packed: &[u8]) -> bool {
     matches!(packed, [method, flags, ..] if method & 0x0f == 8 && u16::from_be_bytes([*method, *flags]) % 31 == 0)
 }

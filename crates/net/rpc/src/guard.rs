@@ -38,7 +38,8 @@ impl RequestRouteAndOrigin for RoutedRequest<'_> {
         CallerAddress::check_local(self.0).map_err(|not| not.reason())
     }
 
-    /// Returns the client's address. Any client can forge `X-Forwarded-For`, so the address of the connection is always included.
+    /// Returns the client's address as text. It always includes the connection's IP address, because any client can forge
+    /// `X-Forwarded-For`.
     fn address(&self) -> String {
         let own = self
             .0

@@ -23,7 +23,8 @@ pub(super) enum NoGroup {
     )]
     MissingClaim { claim: String, sent: String },
     #[error(
-        "the OpenID Connect claim {claim} is not a list of groups, but the provider sent a nested one: to use that nested list, set auth.oidc.groups-claim to {paths}"
+        "the OpenID Connect claim {claim} is missing or is not a list of groups, but the provider sent a nested one (a list inside a JSON object): to use that list, \
+         set auth.oidc.groups-claim to {paths}"
     )]
     NestedClaim { claim: String, paths: String },
     #[error(
@@ -42,7 +43,7 @@ pub(super) enum NoGroup {
     )]
     UnverifiedAddress { address: String },
     #[error(
-        "the user's group may be spelt in two ways: the provider names the group {sent}, but auth.tokens-file names it {listed}; \
+        "no group of the user matches exactly: the provider names the group {sent}, but auth.tokens-file names it {listed}; \
          if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },
@@ -53,7 +54,7 @@ pub(super) enum NoGroup {
 }
 
 impl Claims {
-    /// The name for audit logs and the web UI.
+    /// Returns the user's display name, for audit logs and the web UI.
     pub(super) fn name(&self) -> String {
         let name = ["preferred_username", "email", "name", "sub"].into_iter().find_map(|claim| self.text(claim));
         shorten(name.unwrap_or_default())
@@ -71,7 +72,8 @@ impl Claims {
         }
     }
 
-    /// Returns the groups in `claim` that are among the `listed` ones of the tokens file. There is at least one.
+    /// Returns the user's groups that have a line in the tokens file. `claim` is the name of the claim that holds the user's groups, and
+    /// `listed` contains the groups of the file. Fails if no group matches.
     pub(super) fn groups(&self, claim: &str, listed: &[String]) -> Result<Vec<String>, NoGroup> {
         let sent = find(&self.0, claim).map(texts).unwrap_or_default();
         if sent.is_empty() {
@@ -160,7 +162,8 @@ fn texts(value: &Value) -> Vec<&str> {
     items.iter().filter_map(Value::as_str).filter(|text| !text.is_empty()).collect()
 }
 
-/// Adds the path of each list in `claims`. The JSON parser limits how deep they are nested.
+/// Appends to `paths` the dotted path of each JSON array in `claims`, such as `realm_access.roles`. The recursion is bounded, because the
+/// JSON parser limits the nesting depth.
 fn collect_lists(claims: &Map<String, Value>, prefix: &str, paths: &mut Vec<String>) {
     for (name, value) in claims {
         match value {

@@ -10,7 +10,7 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Header, Validation};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// The clock skew between the provider and this server that `exp` and `nbf` tolerate.
+/// How many seconds the clocks of the provider and this server may differ when a token's validity period (`exp` and `nbf`) is checked.
 const LEEWAY_SECONDS: i64 = 60;
 
 /// The provider's public keys (a JWK set, RFC 7517).
@@ -41,7 +41,7 @@ pub(super) struct ExpectedClaims<'a> {
     pub(super) issuer: &'a str,
     pub(super) client_id: &'a str,
     pub(super) nonce: &'a str,
-    /// The current time.
+    /// The current time, in Unix seconds.
     pub(super) unix_seconds: i64,
 }
 
@@ -54,7 +54,7 @@ impl KeySet {
 
     /// Returns the claims of the token if it is correctly signed and they match `expected`.
     pub(super) fn verify(&self, token: &str, expected: ExpectedClaims<'_>) -> anyhow::Result<Map<String, Value>> {
-        // An algorithm that `jsonwebtoken` does not know, such as `none`, makes the whole header unreadable.
+        // This also fails if the header names an algorithm that `jsonwebtoken` does not know, such as `none`.
         let header = jsonwebtoken::decode_header(token)
             .context("the ID token is not a JWT, or its algorithm is not supported")?;
         let key = self.find(&header).context("the ID token is signed by a key that the provider does not list")?;
@@ -70,14 +70,15 @@ impl KeySet {
 }
 
 impl PublicKey {
-    /// Accepts only RSA and ECDSA, and only with a key of the matching type. With HMAC, anybody who knows the published key could sign.
+    /// Converts this public key into a key that verifies signatures of `algorithm`. Fails unless the algorithm is RSA or ECDSA and matches
+    /// the key's type. HMAC is refused, because it would use the published key as the secret, so anybody could sign.
     fn for_algorithm(&self, algorithm: Algorithm) -> anyhow::Result<DecodingKey> {
         Ok(match (self.kty.as_str(), algorithm.family()) {
             ("RSA", AlgorithmFamily::Rsa) => DecodingKey::from_rsa_components(&self.n, &self.e)?,
             ("EC", AlgorithmFamily::Ec) => DecodingKey::from_ec_components(&self.x, &self.y)?,
             (kind, _) => {
                 bail!(
-                    "the ID token is signed by \"{algorithm:?}\" with a key of kind {kind:?}, which is not supported: make the provider sign with RSA or ECDSA"
+                    "the ID token is signed with the algorithm \"{algorithm:?}\" and a key of kind {kind:?}, which is not supported: make the provider sign with RSA or ECDSA"
                 )
             }
         })

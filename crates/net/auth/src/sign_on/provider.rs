@@ -239,7 +239,7 @@ impl Provider {
 
 fn explain_unreachable(error: reqwest::Error) -> anyhow::Error {
     let error = anyhow::Error::from(error.without_url());
-    // The error of the TLS library is wrapped in I/O errors, which hide its type.
+    // Detect an untrusted CA by the error's text. The TLS error cannot be matched by type, because it is wrapped in I/O errors.
     if format!("{error:#}").contains("UnknownIssuer") {
         return error.context(
             "the CA of the OpenID Connect provider is not trusted: name its certificate in auth.oidc.tls-ca-path",
@@ -248,8 +248,11 @@ fn explain_unreachable(error: reqwest::Error) -> anyhow::Error {
     error.context("the OpenID Connect provider cannot be reached")
 }
 
-/// Returns the `scope` parameter. `groups` is not a standard scope, and most providers refuse a request with a scope that they do not know.
-/// Configured scopes are sent even if they are not listed, because a provider need not list all that it supports.
+/// Returns the `scope` parameter of the authorization request: `openid` and the `configured` scopes. If none are configured, it adds
+/// `profile` and `email`, and also `groups` if that is among the provider's `supported` scopes. Most providers refuse a scope that they do
+/// not know.
+///
+/// Configured scopes are always sent, because a provider need not advertise every scope that it supports.
 fn choose_scopes(configured: &[String], supported: &[String]) -> String {
     let mut scopes = vec!["openid"];
     if configured.is_empty() {

@@ -39,7 +39,8 @@ struct State {
 }
 
 impl Endpoints {
-    /// Does not connect yet. The first endpoint is chosen at random, so that members spread over all endpoints.
+    /// Sets up the endpoints without connecting yet. The first one to use is chosen at random, so that the members spread over all etcd
+    /// nodes.
     pub(super) fn new(settings: Settings, clock: SharedClock) -> Self {
         let count = settings.endpoint_count();
         let first = usize::try_from(clock.random() % count as u128).unwrap_or_default();
@@ -58,7 +59,8 @@ impl Endpoints {
             let mut attempts = if self.settings.endpoint_count() == 1 { 1 } else { ATTEMPTS_MAX };
             for attempt in 1.. {
                 let (at, outcome, needs_login) = self.attempt(action, &call).await;
-                // Retry once even with a single endpoint, because reconnecting logs in again.
+                // If etcd requires a new login, allow a second attempt even with a single endpoint. That attempt reconnects and logs in
+                // again.
                 attempts = attempts.max(if needs_login { 2 } else { 1 });
                 let refused =
                     matches!(outcome, Err(MemberStoreError::Unavailable { .. } | MemberStoreError::Denied { .. }));

@@ -23,7 +23,8 @@ pub struct EtcdNameClaimRegistry {
 }
 
 impl EtcdNameClaimRegistry {
-    /// Uses the same etcd as the ring, and does not connect yet. An error names the invalid configuration key.
+    /// Creates a registry in the etcd that the ring uses, without connecting yet. If the configuration is invalid, the error states which
+    /// key is wrong.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {
         let prefix = &config.etcd.prefix;
         let slash = if prefix.is_empty() || prefix.ends_with('/') { "" } else { "/" };

@@ -12,7 +12,7 @@ use tracing::info;
 use crate::CallerAddress;
 use crate::measure::outcome;
 
-/// Logged paths are truncated, because a path can be as long as the limit for all headers of the request.
+/// Maximum length of a request path in the audit log. Longer paths are truncated, because a client can send very long ones.
 const PATH_CHARS_MAX: usize = 200;
 
 /// The details of one request for the audit log, such as a request that deletes data or changes settings.
@@ -27,7 +27,8 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Returns `None` for reads, for pushes, and for paths without a route.
+    /// Builds the audit log entry for a request. Returns `None` for requests that are not audited: reads, pushes, and paths without a
+    /// route.
     pub(super) fn from_request(
         required: RequiredAccess,
         request: &Request<Body>,
@@ -41,8 +42,9 @@ impl Change {
         changes.then(|| Self::describe(request, token, tenants))?
     }
 
-    /// Describes a refused request for the audit log. Refused reads are included if they require the permission `admin`. The tenant header
-    /// is omitted, because the client could have put a secret access token into it by mistake.
+    /// Builds the audit log entry for a refused request. Returns `None` if the request is not audited: a refused read is audited only if it
+    /// requires the right `admin`. The entry omits the tenant header, because the client could have put a secret access token there by
+    /// mistake.
     pub(super) fn from_refused(required: RequiredAccess, request: &Request<Body>, token: Option<&str>) -> Option<Self> {
         let attempt = match is_for_admins(required) {
             true => Self::describe(request, token, None),
@@ -80,7 +82,8 @@ fn is_for_admins(required: RequiredAccess) -> bool {
     )
 }
 
-/// Recognises read-only RPC methods by their name, because they are called with POST too.
+/// Whether `path` is a read-only RPC method, which means that its name starts with `Get`. The HTTP method cannot show this, because reads
+/// use POST too.
 fn is_reading(path: &str) -> bool {
     path.rsplit_once('/').is_some_and(|(service, method)| service.contains('.') && method.starts_with("Get"))
 }
