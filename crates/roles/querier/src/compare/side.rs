@@ -58,8 +58,8 @@ pub(super) struct SideReader<'a> {
     processes: BTreeMap<u64, ProcessCost>,
     /// When the first and the last profile of each process began.
     process_times: BTreeMap<u64, (i64, i64)>,
-    /// The periods that have profiles, as `(first_ms, last_ms, covered_ms)`. The first two are the start times of the period's first and
-    /// last profile. The third is how much of the processes' running time these profiles represent.
+    /// The periods in which a process pushed profiles, as `(first_ms, last_ms, length_ms)`. The first two are the start times of the
+    /// period's first and last profile. The third is the length of the whole period.
     spans: Vec<(i64, i64, i64)>,
     /// The query memory that is reserved for the complete call trees of the baseline or the candidate.
     charge: MemoryReservation,
