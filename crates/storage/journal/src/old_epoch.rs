@@ -63,12 +63,13 @@ impl StoredLogReader {
         self.log.seal().await
     }
 
-    /// Streams the segments with a number above `after_segment_number`, in order. Call
-    /// [`seal`](Self::seal) first.
+    /// Streams the segments with a number above `after_segment_number`, in order. Call [`seal`](Self::seal) first.
     ///
-    /// Damage appears at its position as [`JournalError::Damaged`]. A gap appears as [`JournalError::Missing`], and is damage unless its
-    /// rows are in blocks. The stream continues after both. [`JournalError::Vanished`] means that another process has flushed and deleted
-    /// the segment meanwhile.
+    /// A segment that cannot be read yields an error in its place:
+    /// - [`JournalError::Damaged`]: it is corrupt. The stream continues.
+    /// - [`JournalError::Missing`]: its number is absent from the log. That is harmless only if its rows are already in blocks. The stream
+    ///   continues.
+    /// - [`JournalError::Vanished`]: another process has meanwhile flushed its rows to blocks and deleted it.
     pub async fn read_segments_after(&self, after_segment_number: u64) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after_segment_number).await?;
         let clock = Arc::clone(&self.clock);
@@ -85,8 +86,10 @@ impl StoredLogReader {
         self.log.bytes().await
     }
 
-    /// Deletes the segments, whose rows must all be in blocks. Returns true if nothing of the log is left, so that the catalogs can forget
-    /// it. In a bucket, the log's end marker stays for `log.tombstone-keep`, so call this again periodically.
+    /// Deletes the log's segments. Call it only once all their rows are stored in blocks. Returns true if nothing of the log is left, so
+    /// that the catalogs no longer need to track it.
+    ///
+    /// In a bucket, the log's end marker is kept for `log.tombstone-keep`, so call this periodically until it returns true.
     pub async fn delete_and_report_if_fully_removed(&self) -> Result<bool, JournalError> {
         self.log.delete().await
     }

@@ -161,7 +161,7 @@ impl WriteAheadLogSegment {
         PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
     }
 
-    /// Whether `bytes` start with a valid tombstone.
+    /// Whether `bytes` start with a valid end marker (tombstone), the empty segment that ends a log.
     pub fn is_end_of_log_marker(bytes: &[u8]) -> bool {
         check(bytes).is_ok_and(|header| header.tombstone)
     }

@@ -90,7 +90,8 @@ pub async fn seal_log_and_read_segments(
     epoch.read_segments_after(after_segment_number).await.unwrap().collect().await
 }
 
-/// Like [`seal_log_and_read_segments`], flattened to `(seq, entry)`. Panics on damage.
+/// Ends a log and returns the entries of its segments after `after_segment_number`, each with its segment's number. Panics if a segment
+/// cannot be read.
 pub async fn seal_log_and_read_entries(epoch: &StoredLogReader, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
     let segments = seal_log_and_read_segments(epoch, after_segment_number).await;
     let entries = |segment: Result<WriteAheadLogSegment, JournalError>| {
@@ -160,7 +161,7 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
 async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
     let (journal, _) = start_test_journal(&store).await;
-    // Write incompressible data, so that a log on a disk with small files has to rotate them.
+    // Write incompressible data, so that a disk log with a small file size limit fills several files.
     for number in 0..20u64 {
         let text = incompressible_text(number, 2000);
         journal.append(log_entry_from_text("a", &text)).await.unwrap();

@@ -72,8 +72,9 @@ impl AutoStyleStore {
             in_path => match (in_path, probe(&self.in_host).await) {
                 (_, Yes) | (No(_), Denied) | (Forbidden, Denied | Forbidden) => AddressStyle::Host,
                 (Yes | Denied, _) => AddressStyle::Path,
-                // Neither address style worked (bucket name in the path, or in the host name). Prefer the error of the path style, because
-                // most endpoints have no host names for buckets. Wrap the error, so that status 404 is not mistaken for a missing object.
+                // Neither address style worked (bucket name in the path, or in the host name). Report the error of the path style if there
+                // is one, because most endpoints have no DNS name per bucket. Wrap it, so that status 404 is not mistaken for a missing
+                // object.
                 (No(error) | Failed(error), _) | (Forbidden, No(error) | Failed(error)) => {
                     return Err(Error::Generic { store: "S3", source: Box::new(error) });
                 }
@@ -94,8 +95,9 @@ async fn probe(store: &AmazonS3) -> ProbeResult {
     }
 }
 
-/// Interprets the error codes of <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>. The two `…DomainForbidden` codes
-/// come from stores that require the bucket in the host name.
+/// Interprets the error from reading a non-existent test object: `NoSuchKey` shows that the store found the bucket. The codes are listed at
+/// <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>. The two `…DomainForbidden` codes come from stores that require
+/// the bucket in the host name.
 fn classify(error: Error) -> ProbeResult {
     match (&error, RootCause::from_error(&error).code()) {
         (Error::NotFound { .. }, Some("NoSuchKey")) => ProbeResult::Yes,

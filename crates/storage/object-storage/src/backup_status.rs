@@ -21,8 +21,8 @@ const ATTEMPTS_MAX: u32 = 5;
 /// The results of the latest backups, as they are stored in the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupStatus {
-    /// The worst case over all destinations and tenants. Its success time is that of the backup that has gone longest without a success,
-    /// and its failure time is that of the most recent failure. Flamelake 0.3.0 reads and writes only these two times.
+    /// A summary of all destinations and tenants: the oldest of their last successes, and the newest of their failures. Flamelake 0.3.0
+    /// reads and writes only these two times.
     #[serde(flatten)]
     pub worst: LastBackupTimes,
     /// The results by backup destination, and then by tenant.

@@ -71,7 +71,7 @@ pub struct StoredObjectMetadata {
     pub last_modified_ms: i64,
 }
 
-/// The dependencies of a bucket.
+/// The clock and the metrics registry that a bucket uses.
 #[derive(Clone, Debug)]
 pub struct BucketDependencies {
     /// The clock for timeouts and pauses.
@@ -306,8 +306,8 @@ impl Bucket {
         if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }
 
-    /// Like [`get_ranges`](Self::get_ranges), but uses the local cache if there is one. The object must never be overwritten, and
-    /// `object_bytes` is its size. The caller must verify the bytes.
+    /// Reads byte ranges of an object like [`get_ranges`](Self::get_ranges), but through the local cache if there is one. The object must
+    /// never be overwritten, and `object_bytes` is its size. The cache does not detect corrupt data, so the caller must verify the bytes.
     #[boxed]
     pub async fn get_immutable_ranges(
         &self,

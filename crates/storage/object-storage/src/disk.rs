@@ -9,8 +9,9 @@ use flamelake_runtime::clock::SharedClock;
 /// Limits the disk space that is kept free to the disk's size divided by this number, so that a small volume stays usable. For example, a
 /// 10 GiB disk keeps at most 0.5 GiB free.
 const RESERVE_SHARE: u64 = 20;
-/// If the free space exceeds twice `storage.filesystem.reserve-bytes` by more than this margin, it is not measured again for
-/// `PLENTY_FOR_MS`. The disk is assumed not to fill up by this much in that time.
+/// The margin above which free disk space counts as plenty, so that the measurement is reused for `PLENTY_FOR_MS`. It is added to twice the
+/// reserve (`storage.filesystem.reserve-bytes`): with a reserve of 1 GiB, plenty means more than 6 GiB. The disk is assumed not to fill up
+/// by this margin in that time.
 const PLENTY_BYTES: u64 = 4 << 30;
 /// How long a measurement of the free disk space is reused if it found plenty of space. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;
@@ -57,7 +58,8 @@ impl Disk {
     }
 }
 
-/// Classifies the free space. A file system that reports no size, as some network file systems do, has no reserve.
+/// Classifies the free disk space by comparing it with the reserve, the space that must stay free. The reserve is capped at a share of the
+/// disk's size, so it is 0 on network file systems that report no size.
 fn classify_free_space(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpaceLevel {
     match reserve_bytes_max.min(size / RESERVE_SHARE) {
         reserve if available < reserve => FreeSpaceLevel::Reserve,

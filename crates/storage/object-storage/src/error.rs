@@ -44,7 +44,7 @@ pub enum StorageError {
     /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
     /// have taken effect.
     #[error(
-        "cannot create object {key}: log.arbiter makes etcd choose between concurrent writers of an object, and etcd failed to decide"
+        "cannot create object {key}: the request to etcd, which decides between concurrent writers (log.arbiter), failed; check that etcd is reachable"
     )]
     Undecided {
         /// Key of the object.

@@ -95,8 +95,8 @@ impl RootCause {
             (_, Some("InvalidAccessKeyId")) => "the access key is unknown: check storage.s3.access-key-id",
             (_, Some("RequestTimeTooSkewed")) => "the clocks of this machine and the object store differ too much",
             (Some(401 | 403), _) => "access was denied: check the credentials and their permissions on the bucket",
-            // Give this advice only if the client reports `NotFound`. A request for credentials can also get status 404, but it is then
-            // reported as a different error.
+            // An object store sends an error code with status 404, so a 404 without one suggests a wrong endpoint. Requiring `NotFound`
+            // excludes a 404 from a request for credentials, which the client reports as a different error.
             (Some(404), None) if matches!(error, object_store::Error::NotFound { .. }) => {
                 "the response does not come from an object store: check the endpoint"
             }

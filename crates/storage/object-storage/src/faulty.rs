@@ -124,8 +124,8 @@ impl StorageFaults {
         self.inject_into_requests_for_matching_keys(operation, "", 0, times, fault);
     }
 
-    /// Injects the fault into `faulty_requests` operations of this kind on keys that contain `key_part`, after skipping the first
-    /// `skipped_requests`.
+    /// Injects `fault` into requests of the kind `operation` whose key contains `key_part`. The first `skipped_requests` such requests are
+    /// spared, and the next `faulty_requests` get the fault.
     pub fn inject_into_requests_for_matching_keys(
         &self,
         operation: StorageOperation,
@@ -223,7 +223,7 @@ pub struct FaultyStore {
 }
 
 impl FaultyStore {
-    /// Wraps a store. Plan failures through a clone of `faults`.
+    /// Wraps `inner`. Keep a clone of `faults` to add or clear faults while the store is in use.
     pub fn new(inner: Arc<dyn ObjectStore>, faults: StorageFaults) -> Self {
         Self { inner, faults }
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 
-/// Number of reads that earn the right to send one slow read a second time. With 20, at most one read in twenty is repeated.
+/// Limits how often slow reads are sent a second time (hedged): at most one repeat per this many reads.
 const READS_PER_HEDGE: u32 = 20;
 /// Maximum burst of hedges, which are second attempts at slow reads. While reads are fast, the allowance for hedges builds up to this
 /// number.

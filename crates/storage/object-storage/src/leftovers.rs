@@ -47,7 +47,8 @@ fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<FolderCl
             let made = entry.metadata()?.modified()?;
             let below = clean(&path, before, depth + 1)?;
             cleaned.removed += below.removed;
-            // Keep a new empty folder, because another process may be about to write to it.
+            // Remove the folder if it is empty now. Spare a recent one that was empty already, because another process may be about to
+            // write to it.
             let goes = !below.is_used && (below.removed > 0 || made < before) && remove_dir(&path).is_ok();
             cleaned.is_used |= !goes;
         } else if entry.file_name().to_str().is_some_and(is_unfinished) && entry.metadata()?.modified()? < before {

@@ -113,10 +113,10 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
         )))
     }
 
-    /// Whether the document has a newer version than `version`. This is one small request.
+    /// Whether the document has a newer version than `version`. One small request checks whether the next version number exists.
     ///
-    /// Old versions are deleted, so the answer is reliable only within [`Self::CHANGE_DETECTION_WINDOW`] after `version` was known to be
-    /// the newest.
+    /// That next version is eventually deleted too. Trust the answer only if `version` was known to be the newest within the last
+    /// [`Self::CHANGE_DETECTION_WINDOW`].
     pub async fn has_newer_version(&self, tenant: &TenantId, version: &DocumentVersionId) -> Result<bool, StatusError> {
         let next = self.bucket.get_object_metadata(&self.key(tenant, version.number.saturating_add(1))).await;
         Ok(next.map_err(|error| StatusError::from_error_with_code(&error))?.is_some())
@@ -185,11 +185,12 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
         Ok(Some(own))
     }
 
-    /// Checks that readers will see the version `own` that was just written, and deletes old versions of the document.
+    /// Checks that the version just written (`own`) is the newest, or that the next version builds on it. Then deletes old versions of the
+    /// document.
     async fn confirm_and_sweep(&self, tenant: &TenantId, own: &DocumentVersionId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
-        // If later versions of the document exist, this write may have been so slow that it reused the number of an old, deleted version.
-        // The write has succeeded only if the next version names it as its predecessor.
+        // The version just written is not the newest. Either another writer has built on it, or it reused the number of an old, deleted
+        // version, and readers will never see it. Only in the first case does the next version name it as its predecessor.
         if listed.last().is_none_or(|(newest, _)| *newest != own.number) {
             let next = self.read(&self.key(tenant, own.number.saturating_add(1))).await?;
             if next.is_none_or(|next| next.previous != own.writer) {

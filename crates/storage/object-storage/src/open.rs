@@ -150,8 +150,8 @@ fn client_retry() -> RetryConfig {
     RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() }
 }
 
-/// Retries for the parts of an upload. Throttling that lasts a few seconds must not fail a merge that took hours. The retries fit within
-/// the timeout of one request.
+/// Returns the retry settings for the parts of a multipart upload. They allow many retries, so that a few seconds of throttling do not fail
+/// a block merge that took hours. The retries fit within the timeout of one request.
 fn upload_retry() -> RetryConfig {
     let backoff = BackoffConfig { max_backoff: Duration::from_secs(5), ..BackoffConfig::default() };
     RetryConfig { max_retries: 20, retry_timeout: Duration::from_secs(25), backoff }

@@ -9,10 +9,10 @@ use futures::future::{join, join_all};
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// Number of keys that one round of the store's check tries to create. Each key gets only two concurrent creates, because some stores delay
-/// every further writer for seconds.
+/// Number of test keys in one round of the check that conditional creates are atomic. Only two writers race for each key, because some
+/// stores delay every further writer for seconds.
 const NAMES: usize = 8;
-/// Number of rounds in the full check for operators. The startup probe runs only one round.
+/// Number of rounds of racing creates when an operator runs the full check of an object store. The check at startup runs only one round.
 const EXAMINED_ROUNDS: usize = 8;
 /// The sizes of the two parts in the test of multipart uploads: the smallest first part that S3 accepts, and a small
 /// last part.

@@ -7,10 +7,11 @@ use bytes::{Bytes, BytesMut};
 
 /// Ranges closer than this are fetched as one.
 pub(crate) const GAP_BYTES_MAX: u64 = 512 * 1024;
-/// Maximum size of one request.
+/// Maximum number of bytes that one range request fetches.
 pub(crate) const REQUEST_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// Returns the requests, sorted and disjoint. A range that is too large for one request is split into adjacent ones.
+/// Turns the wanted byte ranges into the ranges to request from the store, sorted and disjoint. Nearby ranges are merged, and a range that
+/// is too large for one request is split.
 pub(crate) fn plan(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     let mut sorted: Vec<Range<u64>> = ranges.iter().filter(|range| range.start < range.end).cloned().collect();
     sorted.sort_by_key(|range| (range.start, range.end));
@@ -35,7 +36,8 @@ pub(crate) fn plan(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
     requests
 }
 
-/// Slices the wanted ranges out of the fetched requests. Only ranges that span several requests are copied.
+/// Cuts the wanted `ranges` out of `fetched`, which holds the response to each of `requests`. Only ranges that span several responses are
+/// copied.
 pub(crate) fn extract(ranges: &[Range<u64>], requests: &[Range<u64>], fetched: &[Bytes]) -> Vec<Bytes> {
     ranges.iter().map(|range| extract_one(range, requests, fetched)).collect()
 }

@@ -1,7 +1,7 @@
-//! Measures the age of objects so that a wrong wall clock cannot overstate it.
+//! Measures the age of stored objects, without overstating it if the local wall clock is wrong.
 //!
-//! Write-ahead logs and catalogs keep some objects for a minimum time, so that a suspended writer cannot create the same key again. A
-//! process whose clock is ahead would delete them too early.
+//! Write-ahead logs and catalogs keep some objects for a minimum time. While such an object exists, a writer that resumes after a long
+//! pause cannot create its key again. A process that trusted a fast local clock would delete these objects too early.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::StoredObjectMetadata;
 #[derive(Debug)]
 pub struct StoreClockEstimate {
     clock: SharedClock,
-    /// A lower bound for the object store's clock, in Unix milliseconds, at the moment when this process's monotonic clock was 0. Adding
-    /// the current monotonic time gives a lower bound for the store's current time.
+    /// The offset that converts this process's monotonic time to the object store's time, in Unix milliseconds. The sum of the two is never
+    /// ahead of the store's real clock.
     origin_ms: AtomicI64,
 }
 

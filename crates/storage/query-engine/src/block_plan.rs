@@ -112,8 +112,8 @@ impl BlockReadPlan {
         if self.index.is_none() && !reader.is_index_cached(partition_numbers) {
             return Ok(([tables.await?, ReadAheadGuard::default()], SampleFetchPlan::default()));
         }
-        // The table of profiles says where each profile's samples are stored. It is available now, so the byte ranges of the samples can be
-        // computed. If the samples are too large to prefetch, the caller fetches them in several steps.
+        // The table that locates each profile's samples is already prefetched or cached, so the samples can be fetched together with the
+        // other tables. If the samples are too large to prefetch, the caller fetches them later in several steps.
         let samples = async {
             let plan = self.locate_samples(reader, query, partition_numbers).await?;
             let fits = plan.partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
@@ -129,7 +129,7 @@ impl BlockReadPlan {
         Ok(([tables, samples], plan))
     }
 
-    /// Locates the samples that the query needs from the partitions `partition_numbers` and that still have to be fetched.
+    /// Works out which samples of the partitions `partition_numbers` must still be fetched for the query, and where they are in the block.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).

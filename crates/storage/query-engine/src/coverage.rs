@@ -35,8 +35,9 @@ const PUSH_BYTES: usize = 24;
 
 /// Returns, for every selected process, summaries of when it pushed profiles.
 ///
-/// A process is identified by its labels, except for sample labels. Those are labels such as `handler`, which differ within one push. The
-/// query must list all sample labels. If further ones are found, they are returned, and the caller must repeat the query with them.
+/// A process is identified by its labels, except for *sample labels*: labels such as `handler`, which differ within one push. The query
+/// lists the sample labels that the caller knows. If the data has others, the result names them, and the caller must add them to the query
+/// and run it again.
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
@@ -73,8 +74,8 @@ pub(crate) async fn query_coverage(
     Ok(found)
 }
 
-/// The state of one scan that finds the pushes in a partition (one service's data). Each partition is scanned twice. One scan handles the
-/// *pools*, which are groups of similar processes whose pushes the block has already added up. The other handles the remaining series.
+/// The state of one scan that finds when processes pushed profiles to a partition (one service's data). Each partition gets two scans. One
+/// reads the block's precomputed totals for *pools*, which are groups of similar processes. The other reads the series that are in no pool.
 #[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
@@ -90,16 +91,18 @@ struct Scan<'a> {
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessPushTimesAndSums>,
-    /// The block's precomputed rows that the query uses, each of which summarises consecutive pushes. All rows of one slice have the same
-    /// series and the same `owner`. If one push was split into several series, `owner` is the series under which that push is counted.
+    /// The precomputed summaries of pushes that the query uses, grouped by series and `owner`. Each row summarises consecutive pushes.
+    ///
+    /// One push can be split into several series, for example one per `handler` label. To count it only once, it is counted under just one
+    /// of them, the `owner`.
     stored: Vec<&'a [ProfileTotalsRow]>,
     /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
 
 impl<'a> Scan<'a> {
-    /// Prepares the two scans that find the pushes in a partition. The first covers the pools, which are groups of similar processes whose
-    /// pushes the block has already added up. The second covers the remaining series.
+    /// Prepares two scans that find when processes pushed profiles to a partition. For some groups of similar processes, called pools, the
+    /// block stores precomputed totals. The first scan reads those, and the second reads the series that are in no pool.
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
@@ -170,11 +173,11 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Adds each selected pool to the scan as if it were one process, with the labels of its first process. A pool is a group of similar
-    /// processes whose pushes the block has already added up.
+    /// Adds the selected pools to the scan. A pool is a group of similar processes for which the block stores combined totals. The scan
+    /// treats it as one process, with the labels of its first member.
     ///
     /// Labels that differ within one push, such as `handler`, are added to `new_labels`. They describe samples, so they must not be used to
-    /// tell any processes apart, in a pool or not.
+    /// tell processes apart.
     fn add_pools(&mut self, members: &[ProfileTotalsRow], new_labels: &mut SampleLabelNames) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
@@ -208,7 +211,7 @@ impl<'a> Scan<'a> {
         self.gaps = gaps.iter().map(|gap| cells.clip_to_query_range(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
-            // This call asks for no series, and serves only to decode and cache the table of profiles that was prefetched. Without it,
+            // Make the source decode and cache its prefetched table of profiles, by reading an empty list of series from it. Otherwise
             // every query would fetch that table again.
             source.profiles(part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
@@ -299,8 +302,10 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Adds up the profile totals of the selected series, for the pushes that `find_pushes` has found. `find_pushes` ignores matchers on
-    /// labels that differ within one push, such as `handler`. This step applies the whole selector, including those matchers.
+    /// Adds up the profile totals of the selected series, for each process that `find_pushes` has found.
+    ///
+    /// A matcher such as `handler="/login"` selects only part of a push, so the search for pushes ignores it. The totals must respect it,
+    /// so this step applies the whole selector.
     async fn sum(mut self) -> Result<PushTimesAndSums, ProfileSourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
@@ -354,9 +359,9 @@ struct Totals<'a> {
 }
 
 impl<'a> Totals<'a> {
-    /// Adds the `(time in milliseconds, total)` pairs of some profiles to the sums of one process. The process has one sum per span of
-    /// consecutive pushes, and each pair goes to the span that contains its time. Consecutive pairs usually fall into the same span, so the
-    /// last lookup is reused.
+    /// Adds the totals of some profiles, given as `(time in milliseconds, total)`, to the sums of one process. The process has one sum per
+    /// time interval of consecutive pushes, and each total goes to the interval that contains its time. Neighbouring profiles usually share
+    /// an interval, so the last lookup is reused.
     fn add(&mut self, processes: &[ProcessPushTimesAndSums], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();

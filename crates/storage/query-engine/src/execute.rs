@@ -35,8 +35,8 @@ pub async fn execute_cached(
     query: &PartialQuery,
     cache: &QueryCacheHandle,
 ) -> Result<PartialResultWithStats, ProfileSourceError> {
-    // Wrap `source` in views that hide the rows with other span, trace or profile ids, and the rows of unselected processes. The code for
-    // each kind of query then need not apply these filters.
+    // Apply the query's filters on span, trace and profile ids, and on processes, by wrapping `source` in views that hide non-matching
+    // rows. The code for each kind of query then need not apply these filters.
     let of_ids = IdFilteredSource::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });

@@ -100,8 +100,8 @@ pub(crate) async fn query_function_series(
     cells.finish()
 }
 
-/// Computes per-function values from one cacheable sum of samples per partition (one service's data). This works only if the query has a
-/// single time bucket, and groups by no label other than the service.
+/// Computes per-function values from each partition's summed call trees, which can be cached between queries. A partition holds one
+/// service's data. This works only if the query has a single time bucket, and groups by no label other than the service.
 async fn from_partition_sums(
     sums: &PartitionSumReader<'_>,
     series_query: &FunctionSeriesQuery,

@@ -33,7 +33,7 @@ pub(crate) async fn search_functions(
     Ok(index)
 }
 
-/// A partition, with the details that are reported for each function in it.
+/// A partition of a function search, with the service, profile types and time range that are reported for each function found in it.
 struct PartitionDetails {
     part: u32,
     service: String,

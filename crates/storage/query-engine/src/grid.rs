@@ -3,8 +3,9 @@
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 
-/// The time buckets of a query. The first bucket ends at the start of the query's range, and each further bucket ends one step interval
-/// later. The arithmetic uses 128-bit integers, because a bucket can be years long.
+/// The time buckets of a query, each identified by its end time. For a range that starts at 10:00 with a step of one minute, they end at
+/// 10:00, 10:01, and so on. The first bucket therefore covers the step before the range. The arithmetic uses 128-bit integers, because a
+/// bucket can be years long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimeGrid {
     start_ms: i128,
@@ -38,7 +39,8 @@ impl TimeGrid {
         if after_start < -self.step_ms || time_ms < self.within_ms.0 || time_ms > self.within_ms.1 {
             return None;
         }
-        // Round up, because the bucket that ends at `t` covers `(t - step, t]`.
+        // Round up, because a time belongs to the next bucket end at or after it. With a step of 10 ms, 1 to 10 ms after the start is
+        // bucket 1.
         let bucket = if after_start <= 0 { 0 } else { (after_start - 1) / self.step_ms + 1 };
         if bucket <= self.last { u64::try_from(bucket).ok() } else { None }
     }

@@ -73,7 +73,8 @@ pub(crate) async fn query_label_sets(
     Ok(sets)
 }
 
-/// Whether a label query has to read the series, because the service name and profile types of each partition cannot answer it.
+/// Whether a label query has to read the labels of individual series. Some queries need only the service name and profile types, which are
+/// in each partition's metadata.
 pub(crate) fn needs_series(query: &PartialQuery) -> bool {
     let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
     !is_hidden && service_list_query_labels(query).is_none()

@@ -8,17 +8,18 @@ use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
 
-/// Maps each function node to the node that becomes the leaf after the skipped functions are removed. The map is empty if the query skips
-/// no functions.
+/// Maps each node of the function tree to its new leaf, for a query that removes certain functions from the leaf end of stacks. For
+/// example, if `malloc` is removed, `main > parse > malloc` maps to `main > parse`. The map is empty if the query removes no functions.
 pub(crate) struct LeafMap(Vec<u32>);
 
 impl LeafMap {
-    /// Builds the map for one partition from the expressions of `SampleFilter::leaf_skips`.
+    /// Computes the new leaf of every call path in one partition. `skips` are the regular expressions for the functions to remove from the
+    /// leaf end of a stack (`SampleFilter::leaf_skips`).
     pub(crate) fn resolve(symbols: &dyn SymbolSource, skips: &[FunctionRegex]) -> Self {
         let count = if skips.is_empty() { 0 } else { symbols.function_node_count() };
         let mut leaves: Vec<u32> = (0..count).collect();
-        // The result for a stack comes from the first expression in `skips` that does not remove all of its frames. So apply the
-        // expressions in reverse order, and let earlier ones overwrite the results of later ones.
+        // The expressions in `skips` are alternatives: each stack uses the first one that leaves at least one of its frames. Apply them in
+        // reverse order, so that the result of an earlier expression overwrites that of a later one.
         for skip in skips.iter().rev() {
             let mut is_skipped = vec![None; symbols.name_count() as usize];
             let mut ends = vec![0; count as usize];
@@ -39,7 +40,8 @@ impl LeafMap {
     /// that do not start with the call path that `site` requires.
     pub(crate) fn replace_stacks(&self, symbols: &dyn SymbolSource, site: &CallSite, values: &mut Vec<(u32, i64)>) {
         symbols.replace_by_function_nodes(values);
-        // A stack without any function maps to the root node, and flame graphs omit such stacks.
+        // Drop the stacks that the call-site filter rejects, and the empty ones. An empty stack maps to the root (node 0), and flame graphs
+        // omit it.
         values.retain(|(node, _)| *node != 0 && site.accepts(*node));
         if !self.0.is_empty() {
             values.iter_mut().for_each(|(node, _)| *node = self.0[*node as usize]);

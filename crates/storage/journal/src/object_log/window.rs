@@ -8,7 +8,8 @@ use std::time::Duration;
 const REQUESTS_FIRST: usize = 4;
 const REQUESTS_MIN: usize = 2;
 const REQUESTS_MAX: usize = 128;
-/// Minimum number of segments per concurrent request. Opening a connection for fewer segments is not worth its cost.
+/// Limits the concurrency for short logs to one request per this many segments. For example, 80 segments get at most 10 concurrent
+/// requests, because further connections would not be worth their cost.
 const SEGMENTS_PER_CONNECTION: usize = 8;
 /// Minimum wait for a segment that counts as a sign of an overloaded store (a stall). After a stall, fewer requests are sent concurrently.
 /// Timeouts cannot serve as that sign, because the bucket client retries them itself and they appear here only as long waits.
@@ -46,8 +47,8 @@ impl FetchWindow {
         self.fastest = self.fastest.min(took);
         if waited >= STALL.max(self.fastest.saturating_mul(STALL_FACTOR)) {
             self.size = (self.size / 2).max(REQUESTS_MIN);
-            // Do not raise the number of concurrent requests again until as much time has passed as this stall lasted. An unnecessary
-            // reduction then costs less time than the stall itself.
+            // After a stall of 3 seconds, for example, keep the lower concurrency for 3 seconds before raising it again. If the reduction
+            // was unnecessary, it then costs less time than the stall did.
             self.held_until = now + waited;
         } else if now >= self.held_until {
             self.size = (self.size + 1).min(self.size_max);

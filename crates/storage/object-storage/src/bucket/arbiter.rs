@@ -83,10 +83,11 @@ impl Bucket {
         Err(undecided(key, "other writers kept creating and deleting the object".into()))
     }
 
-    /// Waits for the object `key` to appear, after another writer has won the right to create it. This process could create the object from
-    /// the winner's bytes. But the winner would then find it present, and wrongly conclude that it had lost.
+    /// Waits for the object `key` to appear, after another writer has won the right to create it. Returns false if it does not appear, for
+    /// example because the winner has crashed.
     ///
-    /// Returns false if the object does not appear, for example because the winner has crashed.
+    /// Waiting is better than creating the object on the winner's behalf. The winner would then find the object present, and wrongly
+    /// conclude that it had lost.
     async fn wait_for_object(&self, key: &str) -> Result<bool, StorageError> {
         for pause in POLL_PAUSES_MS {
             if self.get_object_metadata(key).await?.is_some() {

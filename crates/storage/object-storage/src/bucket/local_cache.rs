@@ -100,7 +100,7 @@ impl ObjectDiskCache {
             .weigher(|_, page: &Page| page.bytes)
             .eviction_listener(move |id: Arc<PageId>, _, cause| {
                 if cause != moka::notification::RemovalCause::Replaced {
-                    // A file that cannot be removed is found again at the next start.
+                    // Ignore a failure to delete the evicted page's file. The next start scans the cache folder and finds the file again.
                     let _ = fs::remove_file(id.path(&listener_dir));
                 }
             })

@@ -16,7 +16,8 @@ use flamelake_config::ConfigValueType;
 use super::{Plan, StorageFault, StorageFaults, StorageOperation, When};
 
 impl StorageFaults {
-    /// Parses a schedule. `seed` makes the `chance` rules reproducible.
+    /// Parses fault injection rules that are separated by `;`, such as `get * fail chance:10`. `seed` makes the random choices of `chance`
+    /// rules reproducible.
     pub fn parse(fault_rules: &str, seed: u64) -> Result<Self, String> {
         let faults = Self::with_seed(seed);
         for rule in fault_rules.split(';').map(str::trim).filter(|rule| !rule.is_empty()) {

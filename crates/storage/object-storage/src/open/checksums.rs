@@ -148,7 +148,8 @@ impl ObjectStore for ChecksumStore {
     }
 
     async fn put_multipart_opts(&self, location: &Path, opts: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        // If the test fails for another reason, keep the checksums and repeat the test before the next upload.
+        // Test once whether the store accepts checksums on upload parts. If the test is inconclusive, for example after a network error,
+        // send checksums and test again before the next upload.
         let client = match self.0.accepts_parts.get_or_try_init(|| self.test_parts(location)).await {
             Ok(false) => self.plain().await?,
             Ok(true) | Err(_) => &self.0.usual,

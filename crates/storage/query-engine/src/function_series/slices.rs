@@ -78,9 +78,11 @@ impl Slices {
         groups: &Groups,
         by_bucket: bool,
     ) -> Result<Self, ProfileSourceError> {
-        // Shortcut for a block with precomputed sums of the whole service: read each time bucket as its own batch, without counting samples
-        // first. A query can use those sums only if all series of the partition fall into the same `group_by` group, so the first series
-        // gives the group.
+        // Shortcut if the block has precomputed sums for the whole service: make each time bucket its own batch, without counting samples
+        // first.
+        //
+        // Those sums are used only if the query puts all series of the partition into one `group_by` group. The group of the first series
+        // is therefore the group of all.
         let stored =
             filter.sums.and(source.sums()).and_then(|block| block.meta().partitions.get(partition.part as usize));
         if let Some(stored) = stored.filter(|stored| stored.tables.service_step_s > 0)
