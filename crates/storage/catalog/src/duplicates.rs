@@ -27,8 +27,9 @@ impl CatalogStore {
         is_due: impl Fn(Ulid) -> bool,
     ) -> Result<(), CatalogError> {
         for (meta, live_blocks) in std::mem::take(&mut audit.duplicates) {
-            // A block with missing files cannot be checked profile by profile. That can happen after an interrupted deletion. Such a block
-            // stays classified as a duplicate, which was decided from its ranges of write-ahead logs.
+            // Skip a block that is not due for deletion yet. Also skip a block with missing files, for example after an interrupted
+            // deletion, because its profiles cannot be read. It still counts as a duplicate, because other blocks cover the same segments
+            // of the write-ahead logs.
             if !is_due(meta.ulid) || !audit.inventory.is_complete(&meta) {
                 continue;
             }

@@ -43,12 +43,11 @@ pub(crate) struct StoredDeletes {
     /// The rows of blocks in which delete requests matched every row. These rows are in no block any more, but they must not be reported as
     /// data loss.
     pub(crate) emptied: RowSet,
-    /// For each write-ahead log, the last time at which a delete request removed all rows of a block from that log. The times are in Unix
-    /// milliseconds.
+    /// For each write-ahead log, when a delete request last emptied a block whose rows came from that log, in Unix milliseconds.
     pub(crate) emptied_at_ms: BTreeMap<String, i64>,
     /// Whether `emptied` lacks some rows, because a stored record of a completely deleted block is damaged.
     pub(crate) is_emptied_incomplete: bool,
-    /// The blocks that contain rows of a finished delete, each with the id of that delete.
+    /// The blocks that still contain rows which a finished delete request should have removed, each with the id of that request.
     pub(crate) deleted: BTreeMap<Ulid, Ulid>,
     /// For each checked block, the number of deletes that still have to rewrite it.
     pub(crate) pending: BTreeMap<Ulid, usize>,

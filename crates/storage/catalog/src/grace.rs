@@ -72,7 +72,8 @@ pub(crate) struct GraceTimer {
     blocks: BTreeMap<Ulid, GracePeriodProgress>,
     began_at: Duration,
     seen_at: Duration,
-    /// When the elapsed times were last saved to the bucket. `None` if the saved copy lists a different set of blocks.
+    /// When the progress of the grace periods was last saved to the bucket, on the monotonic clock. `None` if the saved copy lists a
+    /// different set of blocks, and so must be saved again.
     saved_at: Option<Duration>,
 }
 
@@ -83,11 +84,11 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records which blocks meet `condition` now, and returns how long each of them has met it. The keys of `is_sudden_by_block` are their
-    /// ids. The grace period of every other block is reset.
+    /// Records which blocks meet `condition` now, and returns how long each of them has met it. Pass the ids of these blocks as the keys of
+    /// `is_sudden_by_block`. The grace period of every other block is reset.
     ///
-    /// The value for each block says whether it met the condition suddenly instead of by ageing. It is stored as
-    /// [`GracePeriodProgress::is_sudden`] when the block first appears.
+    /// A value in that map is true if the block met the condition suddenly instead of by ageing, for example because the retention was
+    /// lowered. It is stored as [`GracePeriodProgress::is_sudden`] when the block's grace period begins.
     #[boxed]
     pub async fn advance_grace_periods(
         &self,
@@ -143,8 +144,9 @@ impl CatalogStore {
         countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
     }
 
-    /// Stops measuring the tenant's grace periods. Call this when another process takes over the tenant's cleanup, so
-    /// that the time until this process resumes does not count as observed.
+    /// Stops the timers of the tenant's grace periods, the safety delays before its blocks are deleted. Call this when another process
+    /// takes over the tenant's cleanup. Otherwise, if the cleanup returns to this process, it would count the time in between as waiting
+    /// time without having watched the blocks.
     pub fn stop_grace_periods(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
         for condition in [
@@ -199,7 +201,7 @@ impl GraceTimer {
         self.seen_at = now;
     }
 
-    /// Whether the elapsed grace times should be saved to the bucket now. They are saved more often soon after the process starts.
+    /// Whether the progress of the grace periods should be saved to the bucket now. It is saved more often soon after the process starts.
     /// Otherwise a server that restarts every hour might never complete a grace period.
     fn is_save_due(&self, now: Duration, period: Duration) -> bool {
         let Some(saved_at) = self.saved_at else { return true };

@@ -75,7 +75,8 @@ impl Inventory {
     /// may have started with it.
     pub(crate) fn is_complete(&self, meta: &BlockMeta) -> bool {
         let is_listed = |files: &BTreeMap<String, u64>| {
-            // A shortened catalog entry does not list the block's files, so compare their total size instead.
+            // A catalog entry may omit the list of the block's files. In that case, compare the total size of the stored Parquet files with
+            // the block's size in the entry.
             let tables = files.iter().filter(|(name, _)| name.ends_with(".parquet"));
             let has_all_bytes = !meta.files.is_empty() || tables.map(|(_, bytes)| bytes).sum::<u64>() >= meta.bytes;
             let has_file = |file: &FileMeta| files.get(&file.name) == Some(&file.bytes);

@@ -24,11 +24,11 @@ const LOAD_ATTEMPTS_MAX: u32 = 16;
 /// Decides whether loading a catalog also lists the catalog's objects in the bucket. That listing detects lost commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListingPolicy {
-    /// List only if the last listing is older than [`LIST_EVERY`].
+    /// List the catalog's objects only if the last listing is older than [`LIST_EVERY`].
     IfDue,
     /// List the catalog's objects on every load.
     Now,
-    /// List only if the cached state cannot be updated from the following commits.
+    /// List the catalog's objects only if the cached state cannot be brought up to date by reading the commits that follow it.
     IfNeeded,
 }
 
@@ -165,7 +165,8 @@ impl CatalogStore {
         loop {
             let requested_at = DualClockInstant::now(&self.inner.clock);
             let version = known.state.version;
-            // Usually the next version does not exist. If it does, more are likely, so the number of parallel requests doubles.
+            // Fetch the next `ahead` versions of the catalog in parallel. Usually there is no newer version. If all of them exist, more
+            // probably follow, so the next round fetches twice as many.
             let links =
                 join_all((1..=ahead).map(|next| self.read_chain_object(tenant, version.saturating_add(next)))).await;
             // Check this after the requests, because the process may have been suspended while they ran.

@@ -1,8 +1,8 @@
-//! An *open mark* is a catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet
-//! (docs/design/tenants.md#open-marks).
+//! Catalog entries which say that a write-ahead log may hold rows of the tenant that are not in blocks yet. The design documents call these
+//! markers *open marks* (docs/design/tenants.md#open-marks).
 //!
-//! The catalog has a map from each log's name to its last flushed segment. A mark is stored in that map, under a key that names no real
-//! log. Earlier releases keep unknown keys of that map in their checkpoints, whereas they would drop a new field.
+//! The catalog has a map from each log's name to its last flushed segment. A marker is stored in that map, under a key that names no real
+//! log. It has no field of its own, because earlier releases would drop an unknown field when they write a checkpoint.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,10 +17,10 @@ const PREFIX: &str = "open:";
 /// The wildcard that stands for the log name in an [`UnflushedLogMarker`] that applies to all write-ahead logs.
 const ANY_LOG: &str = "*";
 
-/// A catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet. A commit *opens* the mark by
-/// adding it, and *closes* it by removing it.
+/// A catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet. Commits add and remove these
+/// markers. The design documents call them *open marks*.
 ///
-/// Each mark has a unique id. A delayed commit that closes an earlier mark therefore cannot close a newer mark of the same log.
+/// Each marker has a unique id. A delayed commit that removes an old marker therefore cannot remove a newer marker of the same log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UnflushedLogMarker {
     log: String,
@@ -28,7 +28,7 @@ pub struct UnflushedLogMarker {
 }
 
 impl UnflushedLogMarker {
-    /// Returns the name of the write-ahead log that may hold unflushed rows, as `<ingester>/<epoch>`. Returns `None` if this mark applies
+    /// Returns the name of the write-ahead log that may hold unflushed rows, as `<ingester>/<epoch>`. Returns `None` if this marker applies
     /// to all logs, which happens after a catalog repair.
     pub fn log_name(&self) -> Option<&str> {
         Some(self.log.as_str()).filter(|log| *log != ANY_LOG)
@@ -50,7 +50,7 @@ impl UnflushedLogMarker {
     pub fn from_key(key: &str) -> Option<Self> {
         let (log, id) = key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
-        // Ids are parsed case-insensitively, so accept only the canonical spelling of the key.
+        // Accept the key only if it is spelled exactly as `key()` writes it. Parsing alone would also accept an id in lower case.
         (mark.key() == key).then_some(mark)
     }
 }
@@ -87,8 +87,8 @@ impl CatalogStore {
         UnflushedLogMarker { log: log_name.to_owned(), id: self.new_id() }
     }
 
-    /// Generates an [`UnflushedLogMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all other
-    /// marks with it.
+    /// Generates an [`UnflushedLogMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all
+    /// existing markers with this one, because it cannot know which logs hold such rows.
     pub(crate) fn new_mark_for_all_logs(&self) -> UnflushedLogMarker {
         self.new_unflushed_log_marker(ANY_LOG)
     }

@@ -33,7 +33,9 @@ impl DeletePredicate {
             ProfileType::parse(profile_type).map_err(|error| StatusError::invalid_argument(error.to_string()))?;
         }
         let range = TimeRange::new(start, end).map_err(|_| {
-            StatusError::invalid_argument(format!("the start of the time range ({start}) is after its end ({end})"))
+            StatusError::invalid_argument(format!(
+                "invalid delete request: the start of the time range ({start}) is after its end ({end})"
+            ))
         })?;
         Ok(Self { selector: Selector::parse(selector)?, profile_type: profile_type.map(str::to_owned), range })
     }
@@ -55,13 +57,14 @@ impl DeletePredicate {
         TimeRange::new(TimestampMs(start), TimestampMs(end)).ok()
     }
 
-    /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums.
+    /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums. Returns:
     ///
-    /// Returns the selector's labels that cannot be tested because they may have been dropped. An empty list means that the series matches.
-    /// Returns `None` if the selector or the profile type rejects the series.
+    /// - `None` if the series does not match the selector or the profile type.
+    /// - An empty list if the series matches.
+    /// - Otherwise, the labels that the selector tests but that the series may have lost. Whether it matches is then unknown.
     pub fn possibly_dropped_selector_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
-        // A profile without samples is stored under the labels of its process, plus a marker label. Remove the marker, so that the delete
-        // matches such profiles too.
+        // A profile without samples is stored with a special label that marks it as empty. Restore its normal labels, including the profile
+        // type, so that the delete matches such profiles too.
         let labels = empty_profile::restore_profile_type_label(labels);
         let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
@@ -85,8 +88,8 @@ impl DeletePredicate {
         Some(Self { range: self.whole_hours().filter(|_| is_kept)?, ..self.clone() })
     }
 
-    /// Whether the block may contain matching rows, judged by its catalog entry alone. The profile type is not checked, because the entry
-    /// omits the types of profiles that have no samples.
+    /// Whether the block may contain rows that this delete matches, judged by the block's catalog entry alone. Only the time range and the
+    /// service are checked. The profile type is not, because the entry omits the types of profiles that have no samples.
     pub fn may_match(&self, meta: &BlockMeta) -> bool {
         if meta.summary.is_some() {
             return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))

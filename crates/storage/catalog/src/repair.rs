@@ -171,8 +171,9 @@ impl CatalogStore {
             .then(|| format!("the catalog is missing, although {} blocks exist", audit.inventory.blocks().count()))
     }
 
-    /// Whether the writer of an uploaded block should have committed it by now. `seen_for` is how long the block has been seen in the
-    /// bucket without being in the catalog. The commit is overdue if either that time or the age of the block's id reaches the limit.
+    /// Whether the writer of an uploaded block should have committed it by now. The writer has `COMMIT_WITHIN`, or the configured
+    /// `orphan_grace` if that is shorter. The commit is overdue if the timestamp in the block's id is that old, or if `seen_for` is that
+    /// long. `seen_for` is how long the block has been seen in the bucket without being in the catalog.
     pub(crate) fn is_commit_overdue(&self, block: Ulid, seen_for: Duration) -> bool {
         let within = COMMIT_WITHIN.min(self.inner.config.orphan_grace);
         seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.unix_ms_ago(within))
@@ -274,7 +275,8 @@ impl CatalogStore {
             *covered = (*to).max(*covered);
         }
         if damage.base_lost {
-            // The beginning of the catalog's history is missing, so rows that were lost cannot be distinguished from rows that expired.
+            // Report no rows as lost. The beginning of the catalog's history is missing, so rows that are in no block may simply have
+            // expired.
             state.lost.clear();
         } else {
             // Check the segments of the write-ahead logs that this repair has newly recorded as flushed. No ingester will replay their

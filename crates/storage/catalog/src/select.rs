@@ -39,7 +39,7 @@ enum Choice {
     Open,
     Selected,
     Excluded,
-    /// The block holds rows that a delete has removed.
+    /// The block must not be selected, because it still holds rows that a user has deleted.
     Erased,
 }
 
@@ -70,7 +70,7 @@ impl<'a> Selection<'a> {
         self.choices[at] == Choice::Erased
     }
 
-    /// Returns the indexes of the candidates that share rows with the candidate `at`.
+    /// Returns the indexes of the candidate blocks that hold some of the same rows as the candidate block with the index `at`.
     pub(crate) fn rivals(&self, at: usize) -> impl Iterator<Item = usize> + '_ {
         self.rivals[at].iter().copied()
     }
@@ -80,15 +80,16 @@ impl<'a> Selection<'a> {
         self.rows_not_held_by(at, &[Choice::Selected])
     }
 
-    /// Returns the rows of the candidate block `at` that no other candidate holds. Only candidates whose selection state is one of
-    /// `choices` are considered. Rows of blocks that a delete request has emptied are left out too, because they are no longer needed.
+    /// Returns the rows of the candidate block `at` that no other candidate in one of the states `choices` holds. For example, with
+    /// `Choice::Selected` these are the rows that no selected block holds. Rows of blocks that a delete request has emptied are not
+    /// returned, because they are no longer needed.
     fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> RowSet {
         let rivals = self.rivals(at).filter(|rival| choices.contains(&self.choices[*rival]));
         let meta = &self.candidates[at].meta;
         let rows = RowSet::from_block(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
-        // Rows of a block that a delete request has emptied are not needed, so they are normally subtracted. Do not subtract them if this
-        // block is one of several from one flush, and not the last. The emptied block may be the last block of that flush, which has the
-        // same log ranges but different services.
+        // If a delete request has removed all rows of some block, the rows in that block's log ranges are not needed and are subtracted.
+        // The exception is a flush that wrote several blocks, which have the same log ranges but different services. Emptying the last of
+        // them says nothing about the rows of the others.
         if is_non_final_block_of_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 
@@ -105,9 +106,9 @@ impl<'a> Selection<'a> {
             let mut decided = Vec::new();
             let affected = self.select(at, &order, &mut decided);
             self.select_needed(&order, affected, &mut decided);
-            // The compactor can split blocks into several smaller ones, and may be interrupted after writing only some of them. Each
-            // written block looks complete. Selecting it excludes the original blocks, which hold the rows of the unwritten blocks too. So
-            // undo the selection if it leaves any rows out.
+            // Undo the selection if it leaves rows out, which can happen after an interrupted split. For example, the compactor splits
+            // block A into B and C, but stops after writing B. Selecting B excludes A, which is the only block that holds the rows meant
+            // for C.
             let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
                 decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
@@ -144,14 +145,14 @@ impl<'a> Selection<'a> {
         affected
     }
 
-    /// Whether excluding the candidate block `at` loses rows. That is the case if it is excluded, and some of its rows are in no block that
-    /// is selected or still undecided.
+    /// Whether the candidate block `at` is excluded, and some of its rows are in no selected or undecided block. The repaired catalog would
+    /// then lack those rows.
     fn is_left_out(&self, at: usize) -> bool {
         self.choices[at] == Choice::Excluded && !self.rows_not_held_by(at, &[Choice::Open, Choice::Selected]).is_empty()
     }
 }
 
-/// The order in which candidates are preferred.
+/// The order in which a catalog repair prefers the candidate blocks when several hold the same rows.
 struct Order {
     by_rank: Vec<usize>,
     ranks: Vec<usize>,

@@ -18,8 +18,8 @@ const RANGES_COMPARED: usize = 64;
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
-    /// The version of the catalog's storage format, which never decreases. From format 2, block entries are shortened, and a block can be a
-    /// shard with only some of the services. From format 3, blocks can be split by time.
+    /// The version of the catalog's storage format, which never decreases. From format 2, the catalog stores only a summary of each block's
+    /// metadata, and a block can hold a subset of the services. From format 3, blocks can be split by time.
     pub format: u32,
     /// The catalog's version number. It increases by one with each commit, and by much more when the catalog is repaired.
     pub version: u64,
@@ -189,8 +189,8 @@ impl CatalogState {
             && meta.log_ranges.iter().all(continues)
     }
 
-    /// Returns, for each write-ahead log, the last segment whose rows are in blocks. The catalog normally records this number as the log's
-    /// watermark. If it has dropped that record, the number is taken from the log ranges of its blocks.
+    /// Returns, for each write-ahead log, the last segment whose rows are in blocks. The catalog normally stores this number in `covered`.
+    /// If a log has no entry there, the number is the log's highest segment in the log ranges of the live blocks.
     pub fn last_flushed_segments(&self) -> BTreeMap<String, u64> {
         let mut logs = self.covered.clone();
         for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
@@ -331,7 +331,8 @@ struct Checkpoint {
 #[derive(Serialize, Deserialize)]
 struct ShardGroup {
     log_ranges: LogRanges,
-    /// The catalog entries of the shards, with empty `log_ranges`.
+    /// The catalog entries of the blocks in this group. Their own `log_ranges` are left empty, because the group stores the ranges once for
+    /// all of them.
     blocks: Vec<BlockMeta>,
 }
 

@@ -161,8 +161,9 @@ impl CatalogStore {
         for (block, reason) in audit.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
             warn!(%tenant, %block, %reason, "garbage collection kept an unused block, because deleting it could lose data: see docs/runbooks/compactor.md#flamelakeblockskept");
         }
-        // The audit compares the catalog with the blocks in the bucket. Delete no garbage until the catalog has all corrections that the
-        // audit found. A block can count as garbage because its rows are also in a block that has yet to be added to the catalog.
+        // Delete no garbage while the audit, which compares the catalog with the stored blocks, still has corrections for the catalog. For
+        // example, block A may count as garbage because block B holds the same rows. A must then stay until B has been added to the
+        // catalog.
         let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
             !audit.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
         };
@@ -245,7 +246,8 @@ impl CatalogStore {
                 failed => failed,
             };
             if let Err(error) = deleted {
-                // Log the block ids now, because the next cleanup will not find the blocks whose files are all deleted already.
+                // Log the ids of the whole batch now. Some of these blocks may have no files left, so the next cleanup would neither find
+                // nor log them.
                 let blocks: Vec<String> = batch.iter().map(|(block, reason)| format!("{block} ({reason})")).collect();
                 warn!(%tenant, blocks = blocks.join(", "), "cannot delete all files of these blocks; some files may already be deleted");
                 return Err(error.into());

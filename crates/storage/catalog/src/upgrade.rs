@@ -22,8 +22,8 @@ pub(crate) struct ClusterFormats {
     pub(crate) announce: Box<dyn Fn(u32) + Send + Sync>,
 }
 
-/// Tracks which catalog formats are stored in the bucket, and which formats the processes of the cluster can read. No upgrade is allowed
-/// until the callbacks that check those processes are set.
+/// Decides to which storage format catalogs may be upgraded. It tracks which formats are in the bucket, and which formats the processes of
+/// the cluster can read. The latter comes from the callbacks in `members`, and no upgrade is allowed until they are set.
 #[derive(Default)]
 pub(crate) struct FormatUpgrade {
     members: OnceLock<ClusterFormats>,
@@ -52,8 +52,8 @@ impl FormatUpgrade {
     /// Records that a catalog with this format was read or written.
     pub(crate) fn record_stored_format(&self, format: u32) {
         if format > self.stored.load(Ordering::Acquire) {
-            // Announce the format to the code that tracks the cluster's processes before recording it here. Otherwise a query on another
-            // thread could be sent to processes that cannot read the format.
+            // Call the `announce` callback first, so that the cluster's member list knows the new format before other threads see it here.
+            // Otherwise such a thread could send a query to a process that cannot read the format.
             self.members.get().inspect(|members| (members.announce)(format));
             self.stored.fetch_max(format, Ordering::Release);
         }
@@ -83,8 +83,8 @@ impl FormatUpgrade {
         }
     }
 
-    /// Returns the highest catalog format that is allowed without waiting for `catalog.upgrade-delay`. It is for writers that check the
-    /// cluster too rarely to measure that delay.
+    /// Returns the highest catalog format that may be used without waiting for `catalog.upgrade-delay`. Measuring that delay requires
+    /// regular calls of `check`, so processes that do not make them use this instead.
     pub(crate) fn format_allowed_without_delay(&self, config: &CatalogConfig) -> u32 {
         let common = self.common_format(config);
         let needs_no_delay = *self.is_new.lock() == Some(true) || config.upgrade_delay.is_zero();
@@ -94,8 +94,8 @@ impl FormatUpgrade {
     /// Returns the highest catalog format that all processes of the cluster can read, and that `catalog.format-max` allows.
     pub(crate) fn common_format(&self, config: &CatalogConfig) -> u32 {
         let Some(common) = self.members.get().and_then(|members| (members.common_format)()) else { return FORMAT };
-        // If this is true, some process of the cluster runs an earlier release. That process can have rows on its disk while the bucket is
-        // still empty, so the installation does not count as new.
+        // A process that cannot read the newest allowed format runs an earlier release. That process can have rows on its disk while the
+        // bucket is still empty. So the installation does not count as new, and must wait for `catalog.upgrade-delay`.
         if common < config.format_max.min(CATALOG_FORMAT_MAX) {
             self.record_new_installation(false);
         }

@@ -8,16 +8,20 @@ use flamelake_model::TenantId;
 
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
-/// How the names of the write-ahead logs begin that a restore from a backup invents for its blocks. Ingester names cannot contain `@`.
+/// The name prefix of the placeholder write-ahead logs that a restore from a backup records as the origin of its blocks. No real log has
+/// such a name, because ingester names cannot contain `@`.
 pub const RESTORE_LOG_PREFIX: &str = "@restore";
 
 impl CatalogStore {
-    /// Makes the catalog forget how far the write-ahead logs of departed ingesters were flushed. An ingester has departed if it is not in
-    /// `cluster_member_names`. A log is forgotten only when the bucket has no segment of it, and the catalog has no block with its rows.
+    /// Removes the catalog's record of the last flushed segment for the write-ahead logs of ingesters that are not in
+    /// `cluster_member_names`. A log's record is removed only when the bucket has no segment of the log, and no block in the catalog has
+    /// rows from it.
     ///
-    /// Such a log may be on a disk that is attached again later, and would then be replayed from its start. No row is counted twice,
-    /// because the rows that were flushed from the log have all expired. Rows before `retention_cutoff_ms`, in Unix milliseconds, are past
-    /// the retention.
+    /// The log may still be on a disk that is attached again later, and would then be replayed from its start. No row is counted twice,
+    /// because the rows that were flushed from the log have all expired.
+    ///
+    /// `retention_cutoff_ms` is the Unix time in milliseconds before which rows have expired. If a delete request has emptied one of the
+    /// log's blocks since then, the record stays, so that a replay cannot bring back deleted rows.
     pub async fn forget_departed_ingesters(
         &self,
         tenant: &TenantId,
@@ -27,8 +31,8 @@ impl CatalogStore {
     ) -> Result<(), CatalogError> {
         let mut logs: BTreeSet<&str> = state.covered.keys().map(String::as_str).collect();
         logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !cluster_member_names.contains(ingester)));
-        // A restore is never a member of the cluster, so its absence does not show that it has ended. It may be about to commit a block that
-        // continues its log, and that commit would fail if the log were forgotten now.
+        // Keep the placeholder logs of restores from a backup. A restore is never in the list of cluster members, even while it is running.
+        // Its next commit would fail if the catalog forgot the last flushed segment of its log now.
         logs.retain(|log| !log.starts_with(RESTORE_LOG_PREFIX));
         for range in state.blocks.values().flat_map(|meta| &meta.log_ranges).chain(&state.lost) {
             logs.remove(range.log.as_str());

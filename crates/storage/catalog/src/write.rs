@@ -109,9 +109,9 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Returns the lowest catalog format that locks out releases which would ignore the tenant's retention. Earlier releases do not know a
-    /// retention that was set through the admin API, and would delete blocks at the wrong time. They cannot do that if they cannot read the
-    /// catalog.
+    /// Returns the catalog format that protects a retention which was set through the admin API. Earlier releases ignore such a retention
+    /// and would delete blocks at the wrong time, so this is a format that they cannot read. Returns the lowest format if the tenant has no
+    /// such retention, or if the cluster cannot use the newer format.
     ///
     /// The upgrade does not wait for `catalog.upgrade-delay`, because a rollback can happen during that delay.
     fn format_for_retention(&self, tenant: &TenantId) -> u32 {
@@ -140,7 +140,7 @@ impl CatalogStore {
         let mut stored =
             StoredCommit { format: FORMAT, version: 0, id: self.new_id(), after: None, at_ms: self.now_ms(), commit };
         let mut unclear = 0;
-        // Until the first put, this commit cannot be among the stored ones, so there is no need to look for its id.
+        // Whether this call has tried to write the commit yet. Only then can the commit's id be among those of the stored commits.
         let mut has_put = false;
         for attempt in 0..ATTEMPTS_MAX {
             let mut commit_ids = CommitIds::new();

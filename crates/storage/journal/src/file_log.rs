@@ -73,7 +73,7 @@ impl FileLogStore {
     /// Like [`open`](Self::open), with injected disk faults.
     pub fn open_with_faults(
         root: &Path,
-        file_bytes: u64,
+        bytes_per_file: u64,
         clock: SharedClock,
         metrics: JournalMetrics,
         faults: LogFileFaults,
@@ -91,7 +91,7 @@ impl FileLogStore {
             Err(TryLockError::WouldBlock) => return Err(JournalError::Locked { path }),
             Err(TryLockError::Error(error)) => return Err(JournalError::io("cannot lock", &path, error)),
         }
-        let shared = Shared { root: root.to_owned(), lock: Some(lock), file_bytes, clock, metrics, faults };
+        let shared = Shared { root: root.to_owned(), lock: Some(lock), file_bytes: bytes_per_file, clock, metrics, faults };
         Ok(Self { shared: Arc::new(shared) })
     }
 }

@@ -125,14 +125,14 @@ impl Journal {
         store: Arc<dyn LogStore>,
         ingester_name: &str,
         config: JournalConfig,
-        apply: Arc<dyn DurableEntrySink>,
+        sink: Arc<dyn DurableEntrySink>,
     ) -> Result<Self, JournalError> {
         if !is_ingester_name(ingester_name) {
             let reason = format!("invalid ingester name {ingester_name:?}: use letters, digits, '-', '_' and '.'");
             return Err(JournalError::Config { reason });
         }
         let open = write::begin_epoch(&store, ingester_name).await?;
-        apply.epoch_began(&open.id.name());
+        sink.epoch_began(&open.id.name());
         store.metrics().uncovered_bytes_max.set(i64::try_from(config.bytes_max.0).unwrap_or(i64::MAX));
         let shared = Arc::new(Shared {
             store,
@@ -145,7 +145,7 @@ impl Journal {
             failed: watch::Sender::new(None),
             config,
         });
-        Ok(Self::run(shared, apply))
+        Ok(Self::run(shared, sink))
     }
 
     fn run(shared: Arc<Shared>, apply: Arc<dyn DurableEntrySink>) -> Self {

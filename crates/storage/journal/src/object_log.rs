@@ -206,11 +206,11 @@ impl ObjectLog {
         JournalError::Sealed { log: self.id.name() }
     }
 
-    /// Checks that no other process has sealed or deleted the log while this one was idle. It lists the log, which must still end just
+    /// Checks that no other process has sealed or deleted the log while this process was idle. It lists the log, which must still end just
     /// before the segment `seq`.
     ///
-    /// A write is trusted only if it finishes within half of `log.tombstone-keep` after the last confirmation of the log's end. So this
-    /// check runs once a quarter has passed. With 30 days, it runs after 7.5 idle days, which leaves another 7.5 days for the write.
+    /// A write is trusted only if the log's end was confirmed less than half of `log.tombstone-keep` ago. So this check runs when the last
+    /// confirmation is a quarter of that time old. With 30 days, it runs after 7.5 idle days, which leaves another 7.5 days for the write.
     async fn confirm_chain_end(&self, seq: u64) -> Result<(), SegmentPutError> {
         let Shared { clock, tombstone_keep, .. } = &*self.shared;
         let stale = self.known.lock().at.elapsed(clock) >= *tombstone_keep / 4;
@@ -375,11 +375,10 @@ impl OldObjectLog {
         JournalError::Damaged { place: key_of(&self.id, seq), offset: 0, reason: reason.into() }
     }
 
-    /// Whether the object with the number `seq` is an end-of-log marker. Call this when the segments after that object are missing, to find
-    /// out whether the gap is harmless.
+    /// Whether the object with the number `seq` is an end-of-log marker. If it is, a gap in the segment numbers right after it is harmless.
     ///
-    /// A marker before a gap was written late, under the number of a segment that was already flushed and deleted. The missing segments are
-    /// then in blocks too.
+    /// For example, segments 1 to 9 are flushed to blocks and deleted, and a delayed write then stores a marker as number 3. Segments 4 to
+    /// 9 seem to be missing, but their rows are in blocks.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
         matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if WriteAheadLogSegment::is_end_of_log_marker(&bytes))
     }
@@ -434,7 +433,8 @@ struct FetchedSegment {
 /// Prefetches segments in order, up to the limits on their number and size, but always at least one.
 struct Prefetcher {
     log: Arc<OldObjectLog>,
-    /// For each segment still to fetch: its number, the previous listed number, and its size.
+    /// For each segment still to fetch: its number, the number of the segment before it in the listing, and its size in bytes. The previous
+    /// number reveals gaps in the log.
     wanted: VecDeque<(u64, Option<u64>, u64)>,
     in_flight: FuturesOrdered<BoxFuture<'static, (FetchedSegment, u64)>>,
     bytes: u64,

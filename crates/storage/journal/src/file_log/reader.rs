@@ -198,7 +198,7 @@ fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, new
     let kept = path.with_extension("damaged");
     fs::copy(path, &kept).map_err(|error| JournalError::io("cannot preserve the damaged file", path, error))?;
     let kept_as = folder::preserve_damaged(&shared.root, id, &kept)?;
-    fs::remove_file(&kept).map_err(|error| JournalError::io("cannot preserve the damaged file", path, error))?;
+    fs::remove_file(&kept).map_err(|error| JournalError::io("cannot delete the temporary copy of", path, error))?;
     tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "a completely written file of the write-ahead log is damaged at its end, so acknowledged pushes may be lost; a copy of the file was kept");
     Ok(())
 }

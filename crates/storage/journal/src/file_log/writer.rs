@@ -85,7 +85,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Starts a new file whose first segment is `seq`. No space is preallocated yet, because even a full disk has room for an empty file.
+    /// Starts a new file whose first segment is `seq`. No space is preallocated yet, so that this can succeed on a full disk.
     fn rotate(&mut self, seq: u64) -> Result<(), SegmentPutError> {
         let path = self.folder.join(folder::file_name(seq));
         let open = || -> io::Result<OpenFile> {

@@ -17,8 +17,9 @@ pub(super) struct FairQueue<T> {
     /// The tenants with waiting pushes, in the order in which they are served. Each is paired with its counter of served bytes, and the
     /// lowest counter goes first.
     order: BTreeSet<(u64, TenantId)>,
-    /// The counter of served bytes that the most recently served tenant had just before it was served. An idle tenant that returns starts
-    /// at no less than this value. Fair queueing calls it the virtual time.
+    /// The virtual time of fair queueing, in bytes. Each tenant has a counter of served bytes, and serving a push sets this field to its
+    /// tenant's counter, not including that push. When an idle tenant returns, its counter is raised to this value, so idle time earns no
+    /// credit.
     now: u64,
     bytes: usize,
 }

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// Unflushed log data is tracked in steps, each of which covers consecutive segments, so that no record per segment is needed. A step takes
-/// no further segment once it has reached this size.
+/// Size at which a step is always closed. A step is a group of consecutive unflushed segments that are tracked as one entry, to avoid one
+/// entry per segment.
 const STEP_BYTES_MAX: u64 = 1 << 20;
-/// Unflushed log data is tracked in steps of consecutive segments, and a full log (`log.bytes-max`) has about this many steps or more.
-/// Small steps let the ingester flush only the oldest part of the log.
+/// Approximate minimum number of steps in a full log (`log.bytes-max`). A step is a group of consecutive unflushed segments that are
+/// tracked as one entry. Small steps let the ingester flush only the oldest part of the log.
 const STEPS_MIN: u64 = 64;
 
 #[derive(Debug)]
