@@ -44,7 +44,7 @@ pub enum StorageError {
     /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
     /// have taken effect.
     #[error(
-        "cannot create object {key}: the request to etcd, which decides between concurrent writers (log.arbiter), failed; check that etcd is reachable"
+        "cannot create object {key}: choosing between concurrent writers through etcd (log.arbiter) failed; if this persists, check etcd"
     )]
     Undecided {
         /// Key of the object.
