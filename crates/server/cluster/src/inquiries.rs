@@ -41,7 +41,7 @@ impl RingBroadcaster {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(handler) as _);
     }
 
-    /// The service for the internal port.
+    /// Returns the gRPC service that receives broadcast requests from other members. It is served on the internal port.
     pub fn into_grpc_service(self: Arc<Self>) -> InquiryServiceServer<Self> {
         InquiryServiceServer::from_arc(self)
     }

@@ -12,9 +12,9 @@
 //!    ring.
 //! 2. Health watchers are notified that the process is stopping ([`ProcessLifecycle::add_shutdown_notification`]).
 //! 3. The ports stop accepting connections and finish the requests in flight.
-//! 4. The log is closed with a tombstone. A single server first commits all rows and deletes its log.
+//! 4. The write-ahead log is closed with an end marker. A single server first writes all rows into blocks and deletes its log.
 //! 5. The background tasks stop.
-//! 6. If the process is still a member, it removes its liveness key.
+//! 6. If the process is still a member, it removes the etcd key that shows that it is running.
 
 use std::convert::Infallible;
 use std::sync::Arc;

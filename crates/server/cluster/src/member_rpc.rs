@@ -22,14 +22,15 @@ use crate::ring_view::{KnownIngester, VersionedIngesterList};
 const EPOCH_WAIT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The gRPC server.
+/// The server of the gRPC service `flamelake.member.v1`, which reports this process's list of cluster members.
 #[derive(Debug)]
 struct MemberRpc {
     ring: RingHandle,
     clock: SharedClock,
 }
 
-/// Builds the service for the internal port.
+/// Builds the gRPC service through which other members ask for this process's list of ingesters and its version. It is served on the
+/// internal port.
 pub fn member_list_grpc_service(ring: RingHandle, clock: SharedClock) -> MemberServiceServer<impl MemberService> {
     MemberServiceServer::new(MemberRpc { ring, clock })
 }
@@ -54,8 +55,8 @@ impl MemberService for MemberRpc {
     }
 }
 
-/// Asks `member` which version of the cluster's member list it has. If its version is below `epoch`, it waits briefly for an update before
-/// it answers.
+/// Asks `member` which version of the cluster's member list it has. If that version is below `epoch`, the member waits briefly for an
+/// update before it answers.
 pub(crate) async fn wait_for_epoch(
     peers: &PeerChannels,
     member: &ClusterMemberRecord,
@@ -68,7 +69,7 @@ pub(crate) async fn wait_for_epoch(
     Ok(answer.into_inner().epoch)
 }
 
-/// Fetches an ingester's view of the ring.
+/// Asks the ingester `of` for its list of all ingesters in the cluster, and for the version of that list.
 pub(crate) async fn view(peers: &PeerChannels, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError> {
     let mut client = MemberServiceClient::new(peers.channel(&of.address)?);
     let request = peer::build_peer_request(v1::ViewRequest {}, CALL_TIMEOUT);

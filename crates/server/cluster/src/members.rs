@@ -24,12 +24,13 @@ use crate::announcements::Announcements;
 use crate::remote::MemberConnector;
 use crate::ring_view::VersionedIngesterList;
 
-/// Maximum number of store-gateways that are tried for one block, and of ingesters that are asked to answer for an unreachable ingester.
+/// The maximum number of members that a query tries for one piece of data. It limits the store-gateways that are tried for a block, and the
+/// ingesters that are asked to answer in place of an unreachable one.
 const CANDIDATES: usize = 3;
 /// How long a query waits for this process's member list to be updated, after an ingester has reported a newer version of that list.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a request waits while a role has no available member. It is less than the default `distributor.push.timeout`, so that the error
-/// names the cause.
+/// How long a request waits for a cluster member with the required role to become available. It is shorter than the default
+/// `distributor.push.timeout`, so that a push reports the missing role instead of a timeout.
 const AVAILABLE_TIMEOUT: Duration = Duration::from_secs(3);
 /// An ingester that does not return its view of the ring within this time is considered unreachable.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -81,7 +82,7 @@ impl RingMembers {
 
     /// Sets the local ingester, which is then called in memory.
     pub(crate) fn set_ingester(&self, ingester: Arc<dyn IngesterApi>) {
-        // This cannot fail, because it is called only once, when the role is built.
+        // Ignore the result: `set` fails only on a second call, and this method is called once, when the ingester is built.
         let _ = self.ingester.set(ingester);
     }
 
@@ -173,7 +174,8 @@ impl RingMembers {
         }
     }
 
-    /// `narrow` casts the ingester to the part of its API that the caller needs.
+    /// Returns a handle for calling the ingester `name`: in memory if it runs in this process, and otherwise at `address`. `narrow` casts
+    /// the ingester to the part of its API that the caller needs.
     fn ingester<T: ?Sized>(
         &self,
         name: &str,
@@ -252,9 +254,9 @@ impl IngestersForQueries for RingMembers {
         let VersionedIngesterList { epoch, ingesters } = self.view();
         let members =
             ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect();
-        // Some ingesters register in a tenant's catalog before they accept its rows. `marking` lists them, and a query skips them unless
-        // the catalog names them. That is safe only if this process's member list is complete. Otherwise leave `marking` empty, so that all
-        // ingesters are queried and can report a newer list.
+        // Some ingesters register in a tenant's catalog before they accept the tenant's rows. The field `marking` lists these ingesters,
+        // and a query skips those that are not registered for its tenant. Skipping is safe only if this process's member list is complete.
+        // Otherwise leave `marking` empty, so that all ingesters are queried and can report a newer list.
         let complete =
             self.ring.snapshot_if_no_member_is_missing().filter(|snapshot| snapshot.member_list_version() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);

@@ -51,7 +51,7 @@ impl Recoverer {
         }
     }
 
-    /// Whether this process is the preferred ingester to take over the log of the lost one, and therefore recovers it.
+    /// Whether this process is the first choice to recover the write-ahead log of the ingester `lost`.
     fn is_chosen_to_recover(&self, lost: &str) -> bool {
         takeover_candidates(&self.ring.snapshot(), lost).first().is_some_and(|member| member.id == self.own)
     }

@@ -143,7 +143,7 @@ impl Registration {
             snapshot.get(&self.instance.id).is_some_and(|seen| seen.member.incarnation == self.instance.incarnation)
         };
         let snapshot = self.ring.wait_for_snapshot(is_in).await;
-        // Read-only mode carries over from the previous registration.
+        // If this member was read-only before it restarted or registered again, keep it read-only.
         self.admission.set_read_only(snapshot.get(&self.instance.id).and_then(|seen| seen.member.read_only_since_ms));
         let others = snapshot.members().iter().filter(|seen| seen.member.id != self.instance.id && seen.healthy);
         let announce = join_all(others.map(|seen| self.announce(&seen.member, snapshot.member_list_version())));
@@ -157,7 +157,8 @@ impl Registration {
     }
 
     async fn announce(&self, member: &ClusterMemberRecord, epoch: u64) {
-        // Only queriers and ingesters need to know, because only they query ingesters or answer for them.
+        // Only queriers and ingesters need to know that this process has joined. Only they query ingesters, or answer in place of an
+        // unreachable ingester.
         if !member.has_role(ClusterRole::Querier) && !member.has_role(ClusterRole::Ingester) {
             return;
         }

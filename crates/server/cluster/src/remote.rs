@@ -19,11 +19,11 @@ pub trait MemberConnector: Debug + Send + Sync {
     /// A client for the store-gateway of a member.
     fn gateway(&self, member: &ClusterMemberRecord) -> Arc<dyn StoreGatewayApi>;
 
-    /// Asks `member` which version of the cluster's member list it has. If its version is below `epoch`, it waits briefly for an update
-    /// before it answers.
+    /// Asks `member` which version of the cluster's member list it has. If that version is below `epoch`, the member waits briefly for an
+    /// update before it answers.
     async fn wait_for_epoch(&self, member: &ClusterMemberRecord, epoch: u64) -> Result<u64, StatusError>;
 
-    /// Fetches an ingester's view of the ring.
+    /// Asks the ingester `of` for its list of all ingesters in the cluster, and for the version of that list.
     async fn view(&self, of: &KnownIngester) -> Result<VersionedIngesterList, StatusError>;
 
     /// Closes the connections to all addresses for which `is_member` is false.

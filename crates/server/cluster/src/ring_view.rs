@@ -21,7 +21,7 @@ pub struct VersionedIngesterList {
 }
 
 impl VersionedIngesterList {
-    /// Extracts the view from a snapshot of the ring.
+    /// Extracts the ingesters and the version of the member list from a snapshot of the ring.
     pub fn from_snapshot(snapshot: &ring::RingSnapshot) -> Self {
         let ingester = |seen: &ring::MemberStatus| KnownIngester {
             name: seen.member.id.to_string(),

@@ -3,7 +3,8 @@
 
 use flamelake_auth::{AccessRight, RequiredAccess};
 
-/// Exact paths, and prefixes that end in `/`. The longest match wins.
+/// The access that each path requires. An entry is an exact path, or a prefix if it ends in `/`. The entry `/` matches only itself. The
+/// longest match wins.
 const PATHS: &[(&str, RequiredAccess)] = &[
     // These paths are open, because Kubernetes probes and Prometheus send no tokens. Without a token, the responses contain no information
     // about any tenant.
@@ -111,7 +112,7 @@ pub(crate) fn access(path: &str) -> RequiredAccess {
 }
 
 fn find_access(path: &str) -> Option<RequiredAccess> {
-    // Most paths differ in the letter after the slash, and comparing one byte is faster than comparing strings.
+    // As a fast filter, first compare only the byte after the leading slash, which rules out most known paths.
     let similar = PATHS.iter().filter(|(known, _)| known.as_bytes().get(1) == path.as_bytes().get(1));
     let fits = |known: &str| path == known || (known.len() > 1 && known.ends_with('/') && path.starts_with(known));
     let known = similar.filter(|(known, _)| fits(known)).max_by_key(|(known, _)| known.len());

@@ -32,10 +32,11 @@ const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
 /// The estimated memory of one parsed JSON array or object. `JSON_VALUE_BYTES` is the estimate for any other JSON value.
 const JSON_CONTAINER_BYTES: usize = 64;
 const JSON_VALUE_BYTES: usize = 8;
-/// Only the size is limited, because a user who uploads a file wants to see all of it.
+/// The limits for decoding an uploaded file. Only its size is limited, because a user who uploads a file wants to see all of it.
 const LIMITS: DecodeLimits = DecodeLimits::with_size_limit(UNPACKED_BYTES_MAX);
 
-/// Decodes the profiles of a file. The request is charged for the memory before decoding. The error is a message for the user.
+/// Decodes an uploaded file into pprof profiles. Before decoding, it reserves the estimated memory in the current request's memory account.
+/// The error is a message for the user.
 pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, String> {
     let memory = RequestMemoryAccount::current();
     let mut plain = file.clone();

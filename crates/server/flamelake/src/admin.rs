@@ -140,7 +140,7 @@ async fn metrics(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let visible = visible.map(|Extension(visible)| visible).unwrap_or_default();
-    // With thousands of tenants, the text has megabytes.
+    // Encode the metrics on a blocking thread, because with thousands of tenants the text is megabytes long.
     flamelake_rpc::large_answers::run_blocking(move || encode_metrics(&admin, &visible, &headers)).await?
 }
 

@@ -14,7 +14,7 @@ use tracing::debug;
 /// How long freed memory is kept for reuse.
 const DECAY_MS: isize = 1000;
 
-/// Assigns threads to arenas in turn. Cheap to clone.
+/// Assigns threads to jemalloc arenas in round-robin order. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Arenas {
     count: u32,

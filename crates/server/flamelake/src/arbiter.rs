@@ -116,7 +116,8 @@ async fn sweep(bucket: &Bucket) {
     }
 }
 
-/// Warns if the bucket keeps old versions. Logs and merged blocks are deleted constantly, so such a bucket needs a lifecycle rule.
+/// Warns if the bucket keeps old versions of objects. The server constantly deletes write-ahead logs and merged blocks, so their old
+/// versions pile up unless a lifecycle rule removes them.
 async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
     if !version_id_implies_versioning(settings) {
         return;

@@ -67,7 +67,8 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 let exclusion = exclude_servers(server, &bucket).await?;
                 let evidence_of_use = exclusion.as_ref().err().cloned();
                 let source = to_place(source.clone(), open_logs(backup, &source).await?, backup);
-                // Open the destination's write-ahead logs too, so that profiles which are not in blocks yet count as present.
+                // Also open the write-ahead logs of the storage that is being restored. The restore then counts profiles that are not in
+                // blocks yet as already present.
                 let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
                 let restore = RestoreRequest {
                     backup: &source,

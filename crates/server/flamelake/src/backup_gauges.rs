@@ -80,7 +80,7 @@ pub(crate) fn export(
                 }
                 Err(error) => warn!(
                     error = &error as &dyn std::error::Error,
-                    "the status of the last backup cannot be read; it is tried again later"
+                    "cannot read the status of the last backup from the storage; will retry"
                 ),
             }
             clock.sleep(interval).await;

@@ -117,7 +117,8 @@ fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     if settings.has_peers() {
         EtcdNameClaimRegistry::new(&settings.ring, Arc::clone(&clock))?;
     }
-    // The Helm chart gives all roles the same configuration file, but gives the secrets for these services only to queriers.
+    // Check the clients for source code, findings and recording rules only in a querier. The Helm chart gives all roles the same
+    // configuration file, but gives these clients' secrets only to queriers.
     if Roles::parse(&settings.target, settings.has_peers())?.has(ClusterRole::Querier) {
         SourceCodeService::new(&settings.vcs, SourceCodeServiceDeps { clock, registry: Registry::new() })?;
         flamelake_findings::FindingsService::validate_config(&settings.findings)?;

@@ -99,7 +99,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     }
     let has_json_logs = settings.telemetry.has_json_logs();
     runtime(0)?.block_on(server::run(settings, &values)).map_err(|error| {
-        // An error that occurs before the logs are set up is printed as text.
+        // Return the error to be printed as plain text, unless the server logs use JSON and are already set up.
         if !has_json_logs || !tracing::enabled!(tracing::Level::ERROR) {
             return error;
         }

@@ -9,7 +9,7 @@ use flamelake_cluster::ProcessLifecycle;
 use flamelake_rpc::PortRoutes;
 use tokio_util::sync::CancellationToken;
 
-/// Starts something that runs for the lifetime of the process.
+/// A callback that starts background tasks of the process by registering them with its `ProcessLifecycle`.
 pub(crate) type Task = Box<dyn FnOnce(&mut ProcessLifecycle) + Send>;
 
 /// The routes and tasks of one part of the server, grouped by port. The default is empty.
@@ -73,7 +73,7 @@ impl Contribution {
 }
 
 impl FromIterator<Self> for Contribution {
-    /// Panics if two parts have the same route, which is a bug.
+    /// Merges the routes and tasks of several parts of the server. Panics if two parts have the same route, which is a bug.
     fn from_iter<T: IntoIterator<Item = Self>>(parts: T) -> Self {
         parts.into_iter().fold(Self::default(), Self::merge)
     }

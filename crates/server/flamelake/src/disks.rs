@@ -36,7 +36,8 @@ pub(crate) fn register(settings: &ServerSettings, registry: &Registry) {
     register_metrics_collector(registry, Box::new(disks));
 }
 
-/// Returns the folders in use. The folder of blocks comes first, because the log may be inside it.
+/// Returns the local folders in which this process stores blocks, the write-ahead log and the cache. The folder of blocks comes first,
+/// because the log may be inside it.
 pub(crate) fn folders(settings: &ServerSettings) -> Vec<Folder> {
     let mut folders = Vec::new();
     if settings.storage.backend == "filesystem" {

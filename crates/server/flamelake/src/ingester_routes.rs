@@ -43,7 +43,7 @@ impl IngesterControl {
     }
 }
 
-/// Returns the routes, which are for operators.
+/// Returns the `/ingester/…` routes, with which operators shut down the ingester or make it read-only.
 pub(crate) fn contribution(control: IngesterControl) -> Contribution {
     Contribution { operators: PortRoutes::new().with_http_routes(routes(control)), ..Contribution::default() }
 }
@@ -59,8 +59,8 @@ fn routes(control: IngesterControl) -> Router {
         .with_state(control)
 }
 
-/// Refuses further pushes, commits everything and leaves the ring. The process then reports that it is not ready, but answers queries until
-/// SIGTERM.
+/// Refuses further pushes, writes all of the ingester's rows into blocks and leaves the ring. The process then reports that it is not
+/// ready, but answers queries until SIGTERM.
 async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     let ingester = control.ingester()?;
     info!("shutdown of the ingester was requested");
@@ -79,7 +79,8 @@ async fn prepared(State(control): State<IngesterControl>) -> Result<Response, Ht
     Ok(Json(ShutdownStatus { prepared: control.cluster.should_leave_ring_at_shutdown() }).into_response())
 }
 
-/// Makes the next SIGTERM commit everything, regardless of `ring.unregister-on-shutdown` and of where the log is stored.
+/// Makes the next SIGTERM write all of the ingester's rows into blocks and leave the ring. This happens regardless of
+/// `ring.unregister-on-shutdown` and of where the write-ahead log is stored.
 async fn prepare(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
     control.cluster.set_should_leave_ring_at_shutdown(true);

@@ -17,7 +17,8 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 /// files of the user.
 const SERVER_FOLDERS: [&str; 3] = ["log", "probe", "tenants"];
 
-/// Removes the files. Failures are only logged, because the first query will report an unreadable folder.
+/// Removes the unfinished files that killed processes left in the storage folder. Failures are only logged, because the first query will
+/// report an unreadable folder.
 pub(crate) async fn remove(settings: &ServerSettings, clock: &SharedClock) {
     if settings.storage.backend != "filesystem" {
         return;

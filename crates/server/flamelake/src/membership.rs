@@ -22,7 +22,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
     let log_url = log_url(settings);
     let config = ClusterConfig {
         is_alone: !settings.has_peers(),
-        // A log on a local disk is kept for the next start, so the member stays in the ring.
+        // An ingester with its write-ahead log on a local disk stays in the ring at shutdown, because it keeps that log for its next start.
         leaves_at_stop: settings.has_peers() && settings.ring.unregister_on_shutdown && !log_url.starts_with("file:"),
         commit_within: settings.ingester.shutdown_timeout,
         lease_ttl: settings.ring.lease_ttl,
@@ -55,8 +55,8 @@ pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
     member_id(&settings.ring).map(drop)
 }
 
-/// Returns the name of this process, of its ingester and of its log. Without etcd, the default is the fixed name that versions without a
-/// ring used.
+/// Returns this process's member id, which also names its ingester and its write-ahead log. It is `ring.instance-id` if that is set. The
+/// default is the host name in a cluster, and `all` without etcd, as in earlier releases.
 fn member_id(config: &RingConfig) -> anyhow::Result<MemberId> {
     let id = match config.instance_id.as_str() {
         "" if config.etcd.endpoints.is_empty() => SINGLE_SERVER_ID.to_owned(),

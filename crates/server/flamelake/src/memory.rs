@@ -58,7 +58,8 @@ const SHARES: [DerivedLimit; 7] = [
         set: |to, max| to.store_gateway.cache_bytes_max = ByteSize(max),
     },
     bytes("symbolizer.cache-bytes-max", [1, 2], 1 << 30, |to, max| to.symbolizer.cache_bytes_max = ByteSize(max)),
-    // A sample takes 16 bytes, and the values computed from it take as much again.
+    // Allow one PromQL sample per 512 bytes of `memory.limit`. A sample takes 16 bytes, and the values computed from it take 16 more, so a
+    // query uses up to 1/16 of the memory.
     count("querier.promql-samples-max", 512, 5_000_000, |to, max| to.querier.promql_samples_max = max as usize),
 ];
 
@@ -73,7 +74,8 @@ const WITHIN_OTHERS: [DerivedLimit; 7] = [
     }),
     // This memory is part of `distributor.inflight-bytes-max`.
     bytes("log.queue-bytes", [8, 8], 128 << 20, |to, max| to.journal.queue_bytes = ByteSize(max)),
-    // A decoded profile takes up to twelve times its size. Agents must be able to send 4 MiB to the smallest server.
+    // Limit a profile to 1/64 of `memory.limit`, because decoding takes up to twelve times its size. Always allow at least 4 MiB, so that
+    // agents can push even to the smallest server.
     count("validation.max-profile-size-bytes", 64, 32 << 20, |to, max| {
         to.limits.max_profile_size_bytes = max.max(4 << 20) as usize;
     }),

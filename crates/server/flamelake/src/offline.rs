@@ -144,7 +144,7 @@ async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Resu
         })?;
     }
     let failed = findings.iter().filter(|finding| finding.outcome.is_err()).count();
-    ensure!(failed == 0, "{failed} of {} checks failed (docs/operations/storage.md)", findings.len());
+    ensure!(failed == 0, "{failed} of {} checks failed: see docs/operations/storage.md for what the object store must support", findings.len());
     Ok(())
 }
 
@@ -301,10 +301,11 @@ impl Offline {
         ))
     }
 
-    /// Opens the log store. A log folder must already exist, because opening a missing one would create it.
+    /// Opens the storage of the write-ahead logs. Fails if `log.url` names a missing folder, because an inspection command must not create
+    /// it.
     fn logs(&self) -> anyhow::Result<Arc<dyn LogStore>> {
         if let Some(folder) = self.journal.url.strip_prefix("file://") {
-            ensure!(Path::new(folder).is_dir(), "the folder {folder} of the logs does not exist: check --log.url");
+            ensure!(Path::new(folder).is_dir(), "the write-ahead log folder {folder} does not exist: check --log.url");
         }
         Ok(open_log_store(&self.journal, &self.bucket, SystemClock::shared(), &self.registry)?)
     }
@@ -322,7 +323,8 @@ impl Offline {
 }
 
 impl Offline {
-    /// Lists the segments of a log. It does not seal the log, because an ingester may still be writing to it.
+    /// Lists the segments of an ingester's write-ahead log. It does not seal the log against further writes, because the ingester may still
+    /// be running.
     async fn log_inspect(&self, ingester: &str, only: Option<&str>) -> anyhow::Result<()> {
         let logs = self.logs()?;
         let epochs = open_replayable_logs(&logs, ingester, None).await?;
@@ -375,7 +377,8 @@ impl Offline {
         Ok(text)
     }
 
-    /// Returns the last segment of a log that the tenant's blocks cover. `known` caches the results.
+    /// Returns the number of the last segment of the write-ahead log `log` whose rows are already in the tenant's blocks. `known` caches
+    /// the results.
     async fn covered(&self, tenant: &TenantId, log: &str, known: &mut Watermarks) -> anyhow::Result<u64> {
         let key = (tenant.clone(), log.to_owned());
         if let Some(&through) = known.get(&key) {

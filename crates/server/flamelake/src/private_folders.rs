@@ -25,7 +25,8 @@ pub(crate) fn restrict(settings: &ServerSettings) {
                 Ok(()) => {
                     info!(what, folder = %folder.display(), "restricted a world-accessible data folder to its owner (mode 700)")
                 }
-                // The root of a volume belongs to root, so a pod cannot change it. The kubelet keeps other users of the node away from it.
+                // Do not warn in a Kubernetes pod. A volume's top folder belongs to the user root, so the pod cannot change its mode. The
+                // kubelet already keeps other users of the node out of it.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied && is_in_pod() => {}
                 Err(error) => {
                     warn!(what, folder = %folder.display(), %error, "cannot restrict the data folder, so every user of this machine can read the data: run `chmod 700` on it");
@@ -35,7 +36,7 @@ pub(crate) fn restrict(settings: &ServerSettings) {
     }
 }
 
-/// The kubelet sets this variable in every container.
+/// Whether this process runs in a Kubernetes pod. The kubelet sets `KUBERNETES_SERVICE_HOST` in every container.
 fn is_in_pod() -> bool {
     std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
 }

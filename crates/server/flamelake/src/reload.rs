@@ -18,7 +18,7 @@ use tracing::{error, info};
 use crate::contribution::Contribution;
 use crate::tls::Tls;
 
-/// How often the files are checked.
+/// How often the files with tenant limits, tokens and certificates are checked for changes.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A file, or a group of related files, that can be reloaded.
@@ -58,7 +58,7 @@ pub(crate) struct Reloader {
 }
 
 struct File {
-    /// The value of the metric's label `file`.
+    /// Identifies the file in the label `file` of the metric `flamelake_reloaded_file_good`.
     name: &'static str,
     file: Arc<dyn Reloadable>,
     /// The error that was logged last, so that it is not repeated. Empty while the file is valid.

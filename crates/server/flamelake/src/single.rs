@@ -55,7 +55,8 @@ impl Takeover {
         let current = open_with(journal.url.clone(), registry)?;
         let own_folder = log_folder(&journal.url)?.map(Path::canonicalize).transpose()?;
         let mut others = Vec::from_iter(own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?);
-        // Always open the default log folder, wherever the log is, because its lock protects the whole storage folder.
+        // Open the default log folder even if `log.url` points elsewhere. Opening it takes a lock that keeps other servers out of the whole
+        // storage folder.
         let beside_blocks = settings.log_folder_beside_blocks();
         let is_beside_blocks = |folder: &PathBuf| beside_blocks.as_ref().is_some_and(|beside| is_same(beside, folder));
         if let Some(folder) = beside_blocks.as_ref().filter(|_| !own_folder.as_ref().is_some_and(is_beside_blocks)) {

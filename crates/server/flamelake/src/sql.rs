@@ -31,7 +31,7 @@ impl Sql {
         Ok(SqlCommandArguments::parse(arguments, &ServerSettings::keys())?.map(|arguments| Self { arguments }))
     }
 
-    /// Parses the server's flags, which specify the storage.
+    /// Parses the flags that `flamelake sql` shares with the server, such as `--storage.*`. They say where the blocks are stored.
     pub(crate) fn flags(&self) -> anyhow::Result<CommandLineFlags> {
         Ok(CommandLineFlags::parse(&self.arguments.flags, &ServerSettings::keys())?)
     }

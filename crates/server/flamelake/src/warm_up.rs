@@ -8,7 +8,7 @@ use flamelake_ring::{ClusterRole, MemberId, RingHandle, RingSnapshot};
 use flamelake_store_gateway::StoreGateway;
 use tracing::{info, warn};
 
-/// The maximum number of blocks to consider. The cache holds the indexes of fewer blocks than this.
+/// The maximum number of blocks whose indexes are preloaded. It is more than the store-gateway's cache can hold.
 const BLOCKS_MAX: usize = 10_000;
 
 /// The background task that warms up the store-gateway's cache.
@@ -58,8 +58,8 @@ impl Owners {
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 
-    /// Whether blocks are assigned to the process with the id `own`. That is true if it is a usable store-gateway of the cluster. It is
-    /// also true if none is listed, because the process then runs alone.
+    /// Whether the process `own` is one of the usable store-gateways, and can therefore own blocks. Also true if there is no usable
+    /// store-gateway, because the process then runs alone.
     fn include(&self, own: &MemberId) -> bool {
         self.0.is_empty() || self.0.contains_key(own)
     }

@@ -92,8 +92,9 @@ impl TenantDirectoryCopy {
             return Ok(self.version == 0);
         }
         match changes::read(bucket, self.version).await {
-            // The stored change that produced this copy is missing or damaged. `later` could still be read, so the list must have been
-            // repaired. A repair starts from the tenants and tokens in the servers' memory, so `later` still derives from this copy.
+            // The stored change that produced this copy is missing or damaged. Yet `later` was read successfully, so the stored tenants and
+            // tokens must have been repaired since. A repair starts from the records in the servers' memory, so `later` still derives from
+            // this copy.
             Err(error) if error.code == ErrorCode::DataLoss => Ok(true),
             read => Ok(read?.id == self.id),
         }
@@ -111,7 +112,7 @@ impl TenantDirectoryCopy {
         if self.tenant_settings(tenant).count_earlier_tenants_with_same_name()
             != settings.count_earlier_tenants_with_same_name()
         {
-            // The name now belongs to a different customer, so drop the tokens of the earlier one.
+            // The tenant was erased and its name was reused by a new tenant, so drop the tokens of the earlier one.
             self.drop_tokens_of(tenant);
         }
         if settings.0 != self.tenant_settings(tenant).0 {

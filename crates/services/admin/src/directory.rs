@@ -24,14 +24,14 @@ use crate::visits::AccessTracker;
 
 /// Maximum number of attempts to store a change while other processes write concurrently.
 const ATTEMPTS_MAX: u32 = 64;
-/// The minimum number of changes between two full snapshots of the tenants and tokens. For a large list, the number of changes is the
-/// number of records divided by [`RECORDS_PER_CHANGE`]. For example, 3,200 records get a snapshot every 200 changes.
+/// The minimum number of changes between two full snapshots of the tenants and tokens. With many records, snapshots are rarer: the interval
+/// is then the number of records divided by [`RECORDS_PER_CHANGE`]. For example, 3,200 records get a snapshot every 200 changes.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
 /// The minimum time between two immediate writes of the version marker, which is the object that holds the newest version number. Some
 /// object stores allow only one overwrite of a key per second. After a quicker change, a background task writes the marker later.
 const MARKER_PAUSE_MS: i64 = 2000;
-/// The wildcard for all tenants in a token. Earlier releases also accepted it as a tenant name.
+/// In a token's list of tenants, this wildcard grants access to all tenants. Earlier releases also accepted it as a tenant name.
 pub(crate) const ALL_TENANTS: &str = "*";
 const MISPLACED_TOKEN: &str = "the request seems to send a token as the tenant or user name: send it as the password";
 
@@ -328,7 +328,8 @@ fn overlay(mut all: Records, changed: Records) -> Records {
     all
 }
 
-/// Builds the next change from the records that `decide` returns. Returns `None` if they are already stored.
+/// Calls `decide` to get the desired tenant and token records, and builds the change that stores them. Returns `None` if they equal the
+/// stored records.
 fn draft(
     state: &State,
     decide: &dyn Fn(&State) -> Result<Records, StatusError>,

@@ -1,10 +1,13 @@
 //! The admin API: tenants with their limits and tokens, usage, and the removal of a tenant (docs/design/admin.md).
 //!
 //! The [`TenantDirectory`] is the list of tenants, limits and tokens. Every process keeps a copy of it up to date and serves the routes.
-//! The compactor that owns a tenant counts its usage and erases it, in the background.
+//! The compactor that owns a tenant counts the tenant's usage in the background, and erases its data after a removal.
 //!
-//! A *life* is one use of a tenant's name. It ends when the tenant is erased, and a *receipt* records that. A *meter* counts work in the
-//! memory of one process. A *statement* is the stored usage of one life in one month.
+//! Terms in this crate:
+//! - A *life* is one tenant's use of a name, until the tenant is erased. If `acme` is erased and created again, that is a second life.
+//! - A *receipt* is the record that proves that a tenant was erased.
+//! - A *meter* is a set of usage counters in the memory of one process.
+//! - A *statement* is the stored usage of one life in one month.
 
 mod records;
 mod token_keys;

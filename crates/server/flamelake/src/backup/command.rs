@@ -30,7 +30,7 @@ pub(super) struct BackupFlags {
     pub(super) keep: Option<Duration>,
     pub(super) force_replace: bool,
     pub(super) verify_all: bool,
-    /// Whether alerts should expect regular runs for these tenants and this location. `--no-alerts` turns it off.
+    /// Whether alerts should expect regular backups of the selected tenants to this backup location. `--no-alerts` sets it to false.
     pub(super) is_watched: bool,
 }
 

@@ -19,10 +19,10 @@ const SAMPLES_PER_SECOND: i32 = 99;
 const PERIOD_NANOS: i64 = 1_000_000_000 / SAMPLES_PER_SECOND as i64;
 /// Maximum number of concurrent requests: one that is being served, and one that waits.
 const REQUESTS_MAX: usize = 2;
-/// Samples that interrupt these libraries are dropped, because their code may hold locks that unwinding needs.
+/// A CPU sample is dropped if the thread was running in one of these libraries, because their code may hold locks that unwinding needs.
 const NOT_UNWOUND: [&str; 4] = ["libc.so", "libgcc", "pthread", "vdso"];
 
-/// Serialises the use of the process's profiling timer.
+/// Records CPU profiles of this process. It records one at a time, because a process has only one profiling timer.
 #[derive(Debug)]
 pub(crate) struct CpuProfiler {
     clock: SharedClock,
@@ -53,7 +53,8 @@ impl CpuProfiler {
         Ok(self.sample(self.clock.sleep(time)).await?.bytes)
     }
 
-    /// Takes one slice of the continuous profile. It lasts for `time`, or until a request arrives. Returns `None` if there were no samples.
+    /// Records one CPU profile for continuous self-profiling. The recording lasts for `time`, or until an operator requests a CPU profile.
+    /// Returns `None` if there were no samples.
     pub(super) async fn slice(&self, time: Duration) -> Result<Option<Vec<u8>>, StatusError> {
         let _turn = self.turn.lock().await;
         let until = async {

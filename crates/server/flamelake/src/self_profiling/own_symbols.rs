@@ -36,7 +36,8 @@ impl OwnSymbols {
             if known.len() + unknown.len() > NAMES_MAX {
                 known.clear();
             }
-            // If the file cannot be read, the profile keeps the bare names.
+            // If the executable cannot be read, the profile keeps the short function names from the debug information, which lack module
+            // paths.
             let found = look_up(&unknown).unwrap_or_default();
             known.extend(unknown.into_iter().map(|address| (address, found.get(&address).cloned())));
         }
@@ -49,7 +50,8 @@ fn look_up(addresses: &[usize]) -> Option<HashMap<usize, Arc<str>>> {
     let program = ReadCache::new(File::open("/proc/self/exe").ok()?);
     let program = object::File::parse(&program).ok()?;
     let loaded_at = loaded_at()?;
-    // The mapping starts at a page boundary, so round down.
+    // Find the lowest address of the program's segments. Round it down to 4 KiB, because the file is mapped into memory from a page
+    // boundary.
     let first = program.segments().map(|segment| segment.address()).min()? & !0xfff;
     let moved = loaded_at.wrapping_sub(first as usize);
     let mut found = HashMap::new();

@@ -23,7 +23,7 @@ const SERVICE: &str = "flamelake";
 /// The labels that identify this process in its profiles.
 #[derive(Clone, Debug)]
 pub(crate) struct ProcessLabels {
-    /// The configured value of `target`.
+    /// The roles of this process, as the setting `target` names them.
     pub(crate) role: String,
     /// The name of this process in the ring.
     pub(crate) instance: String,
@@ -37,7 +37,7 @@ pub(crate) struct Pusher {
     cpu: Arc<CpuProfiler>,
     clock: SharedClock,
     pushed: IntCounterVec,
-    /// The last error, or empty after a success. Only changes are logged.
+    /// The error of the last push, or empty if it succeeded. An error is logged only if it differs from the previous one.
     last_error: String,
 }
 

@@ -8,7 +8,8 @@ use anyhow::{Context as _, ensure};
 use flamelake_runtime::clock::SharedClock;
 use serde::{Deserialize, Serialize};
 
-/// This name cannot collide with a log, because ingester names do not start with a dot.
+/// The name of the file that holds a log folder's ID. It cannot collide with an ingester's write-ahead log in that folder, because ingester
+/// names do not start with a dot.
 const ID_FILE: &str = ".id";
 
 /// A folder that `log.url` names now or named earlier.
@@ -42,7 +43,7 @@ impl LogDisk {
             read_id(&self.folder).as_ref() == Some(&self.id),
             "the last server on this storage did not stop cleanly, and its write-ahead log is in {}, on a disk that this server does not have. \
              If it still runs, stop it first. Otherwise mount that disk at the same path, so that its profiles are taken over. If the disk \
-             is lost, run `flamelake admin log abandon` with the flags of the storage",
+             is lost, run `flamelake admin log abandon` with the same --storage.* flags as this server",
             self.folder.display()
         );
         Ok(())

@@ -108,8 +108,10 @@ impl Ownership {
     }
 }
 
-/// Keeps a replaced server from opening a new write-ahead log. A server that takes over the bucket closes this server's log, and the
-/// ingester then asks to register again. A new log would never be read, so this implementation blocks until the ownership is confirmed.
+/// Keeps a server that another one has replaced from opening a new write-ahead log, which would never be read.
+///
+/// The new server closes the old server's log. The old ingester then calls `register_again` before it opens another log. That call blocks
+/// for as long as this server cannot confirm that it owns the bucket.
 #[async_trait]
 impl RingRegistrar for Ownership {
     async fn register_again(&self) {

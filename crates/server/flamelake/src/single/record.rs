@@ -17,7 +17,8 @@ const RECORDS_KEPT: usize = 1000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ServerRecord {
     format: u32,
-    /// A random value per record, so that the writer can recognise its own record after a lost response.
+    /// A random id. If the response to writing this record is lost, the server reads the record back, and recognises by the id that it is
+    /// its own.
     writer: String,
     /// The folders outside the storage whose logs may hold rows that are not in any block.
     pub(super) disks: Vec<LogDisk>,
@@ -67,7 +68,8 @@ impl ServerRecord {
     }
 }
 
-/// The key has a distinctive suffix, because a `filesystem` bucket can also hold files of the user.
+/// Returns the object key of the ownership record with this number. The suffix `.server` distinguishes it from files of the user, which a
+/// `filesystem` bucket can also hold.
 fn key(number: u64) -> String {
     format!("{FOLDER}{number:020}.server")
 }

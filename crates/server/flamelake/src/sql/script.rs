@@ -7,10 +7,10 @@ use anyhow::{Context as _, bail};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{S3Config, StorageConfig};
 
-/// The views, taken from the published file.
+/// The SQL that defines DuckDB's views of a tenant's blocks. It is the same file that the documentation publishes.
 const VIEWS: &str = include_str!("../../../../../docs/formats/tenant.sql");
 
-/// The live blocks of a tenant.
+/// The live blocks of a tenant: those that its catalog currently lists.
 pub(super) struct Blocks<'a> {
     pub(super) tenant: &'a TenantId,
     pub(super) ids: Vec<String>,
@@ -68,7 +68,8 @@ fn s3(config: &S3Config, secrets: Secrets) -> String {
     let mut options = vec!["TYPE s3".to_owned()];
     let mut text = "INSTALL httpfs;\nLOAD httpfs;\n".to_owned();
     if config.access_key_id.is_empty() {
-        // Like the server, look for credentials in the environment, in files and in the machine's role.
+        // No access key is configured, so let DuckDB find credentials as the server does: in the environment, in files, or from the
+        // machine's IAM role.
         text.push_str("INSTALL aws;\nLOAD aws;\n");
         options.push("PROVIDER credential_chain".to_owned());
     } else {

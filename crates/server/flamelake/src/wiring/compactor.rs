@@ -54,7 +54,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
         .with_finite_task("backup gauges", backups)
 }
 
-/// In a cluster, the ring assigns the blocks of each tenant to one compactor.
+/// Decides which tenants this compactor works on. In a cluster, the ring assigns each tenant to one compactor.
 #[derive(Debug)]
 struct OwnedTenants {
     members: Option<Arc<RingMembers>>,

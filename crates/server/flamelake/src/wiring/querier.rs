@@ -152,7 +152,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
         .with_task("recording rules", |stop| rules.run(stop)))
 }
 
-/// In a cluster, the ring assigns the rules of each active tenant to one querier.
+/// Decides for which tenants this querier evaluates recording rules. In a cluster, the ring assigns each active tenant to one querier.
 #[derive(Debug)]
 struct OwnedTenants(Option<Arc<RingMembers>>, Arc<TenantDirectory>);
 
