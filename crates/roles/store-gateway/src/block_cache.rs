@@ -24,7 +24,7 @@ type Key = (TenantId, Ulid);
 pub(crate) struct BlockCache {
     bucket: Bucket,
     open: Cache<Key, Arc<BlockReader>, foldhash::fast::RandomState>,
-    /// The limit for the decoded samples of one block.
+    /// Maximum memory for the cached, decoded samples of one block.
     samples_bytes_max: usize,
     block_bytes_max: usize,
     metrics: Metrics,
@@ -43,7 +43,8 @@ impl BlockCache {
             .weigher(|_: &Key, reader: &Arc<BlockReader>| weight(reader))
             .build_with_hasher(foldhash::fast::RandomState::default());
         let samples_bytes_max = usize::try_from(bytes_max / SAMPLES_SHARE).unwrap_or(usize::MAX);
-        // Keep each block well below the size of the cache, because a block that outgrows it is evicted entirely.
+        // Limit the cached symbols of one block to 3/4 of the cache. A block that grew larger than the whole cache would be evicted
+        // entirely.
         let block_bytes_max = usize::try_from(bytes_max / 4 * 3).unwrap_or(usize::MAX);
         Self { bucket, open, samples_bytes_max, block_bytes_max, metrics }
     }

@@ -8,7 +8,7 @@ pub enum StoreGatewayError {
     /// A block name is not a valid ULID.
     #[error("invalid block id {block:?}: expected a ULID")]
     BadName {
-        /// The name as given.
+        /// The invalid block name from the request.
         block: String,
     },
     /// The query names more blocks than allowed.

@@ -78,8 +78,8 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
-    /// If set, the samples of all blocks are added to this builder, which sums them by stack for later queries of the same service. A block
-    /// then returns a separate answer only for the rows that could not be added.
+    /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
+    /// Reading a block then returns a partial answer only for the rows that the builder could not take.
     sum: Option<Arc<ServiceSampleSumsBuilder>>,
 }
 
@@ -112,8 +112,8 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Partia
     Ok(parts)
 }
 
-/// Computes the answer for the blocks of `subquery`. If possible, it uses a cached sum by stack of the service's samples. Otherwise it
-/// reads each block.
+/// Computes the answer for the blocks of `subquery`. If possible, it uses the service's per-stack sample totals, which are cached for later
+/// queries. Otherwise it reads each block.
 async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
     let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
@@ -238,8 +238,8 @@ impl BlockRead {
         }
     }
 
-    /// Decides what a failed block read means. Returns the note with which the block is excluded from the answer, or the error that fails
-    /// the query.
+    /// Handles a failed read of `block`. If the query can continue without the block, returns a warning for the answer that names the block
+    /// and its damage. Otherwise returns the error that fails the query.
     async fn exclude(&self, block: Ulid, error: ProfileSourceError) -> Result<String, StatusError> {
         let Self { shared, tenant, exclude_missing, .. } = self;
         match error {
@@ -263,7 +263,8 @@ impl BlockRead {
     }
 }
 
-/// Runs the query on the partitions that `select` picks. Returns their partial answers, and the next partition to read if any is left.
+/// Runs the query on the range of the block's partitions that `select` returns. A partition holds data of one service. Returns the partial
+/// answers, and the index of the next partition if the block has more.
 async fn execute_block(
     read: &BlockRead,
     block: Ulid,
@@ -400,7 +401,8 @@ async fn execute_plan(
     Ok(answers)
 }
 
-/// Runs the query on some partitions. Their samples are fetched in steps, and each step gives one partial answer.
+/// Runs the query on the partitions `parts` of one block. A partition holds data of one service. The samples are fetched in batches, and
+/// each batch gives one partial answer.
 async fn execute_partitions(
     read: BlockRead,
     reader: Arc<BlockReader>,

@@ -52,7 +52,8 @@ impl ReadBudget {
         ReadReservation(Arc::clone(&self.reads))
     }
 
-    /// Reserves an additional read if it fits into memory together with the reads of all queries.
+    /// Reserves the memory for reading one more block. Returns `None` if the block reads of all queries would then exceed the available
+    /// memory.
     pub(crate) fn try_reserve(&self) -> Option<ReadReservation> {
         let fitting = self.fitting();
         let one_more = |reads| (reads < fitting).then_some(reads + 1);

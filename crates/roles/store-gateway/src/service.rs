@@ -28,10 +28,10 @@ use crate::{query, warm_up};
 /// Up to this size, `store-gateway.cache-bytes-max` is used mostly for open blocks. See [`size_block_cache`].
 const SMALL_CACHE_BYTES: u64 = 144 << 20;
 
-/// Returns how much of `store-gateway.cache-bytes-max` is for open blocks. The result cache gets the rest.
+/// Returns how many of the `cache_bytes` go to the cache of open blocks. The cache of query results gets the rest.
 ///
-/// Open blocks get 5/9 of the first `SMALL_CACHE_BYTES`. Every query of a long range needs the index of each day's block, even if its
-/// result is cached. Open blocks get only 3/8 of any further memory, because cached results then save more work per byte.
+/// Open blocks get 5/9 of the first `SMALL_CACHE_BYTES`. They come first because a query over many days needs the index of each day's
+/// block, even if its result is cached. Of any further memory they get only 3/8, because cached results then save more work per byte.
 fn size_block_cache(cache_bytes: u64) -> u64 {
     let small_part = cache_bytes.min(SMALL_CACHE_BYTES);
     small_part / 9 * 5 + (cache_bytes - small_part) / 8 * 3

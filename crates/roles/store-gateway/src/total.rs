@@ -43,13 +43,13 @@ impl MergedAnswer {
         }
     }
 
-    /// Records a block that is excluded from the answer.
+    /// Records that an unreadable block was skipped, which makes the answer incomplete. `note` names the block and the reason.
     pub(crate) fn exclude(&mut self, note: String) {
         self.merger.record_unreadable_data(note);
         self.is_complete = false;
     }
 
-    /// Whether no block is excluded.
+    /// Whether the answer covers all blocks, that is, none was skipped because it is damaged or missing.
     pub(crate) fn is_complete(&self) -> bool {
         self.is_complete
     }

@@ -189,8 +189,8 @@ impl Run<'_> {
             match self.copy_directory(&directory).await {
                 Ok(part) => {
                     manifest.directory = Some(part);
-                    // Shorten the manifest's list of erased tenants: keep only those that the previous snapshot still contained. The others
-                    // need no entry, because the list of tenants that was just copied records all erasures.
+                    // Shorten the manifest's list of erased tenants to those that were still in the previous snapshot. Older erasures need
+                    // no entry, because the list of tenants and tokens, which was just copied, records them.
                     manifest.erased.retain(|name, _| self.earlier.tenants.contains_key(name));
                 }
                 Err(error) => self.fail(&mut manifest, DIRECTORY, &error),
@@ -239,7 +239,8 @@ impl Run<'_> {
         }
     }
 
-    /// Handles the tenants that the operator has named or that are in the previous snapshot, but that this run does not copy.
+    /// Updates `manifest` for tenants that have no data to copy, although the operator has named them or the previous snapshot contains
+    /// them. An erased tenant is removed from it, an unknown name is reported as a failure, and other tenants keep their last copy.
     async fn settle_absent_tenants(&self, stored: &BTreeSet<TenantId>, manifest: &mut Manifest) {
         let known = BTreeSet::from_iter(self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned()));
         for tenant in known.difference(stored) {
@@ -326,8 +327,8 @@ impl Run<'_> {
             (Some(before), Some(now)) => !before.is_same_as(now),
             _ => true,
         };
-        // Write a manifest even if nothing was copied, as long as nothing has failed. This happens if all selected tenants have been
-        // erased, and their expired snapshots must still be removed.
+        // A run that has copied nothing still writes a manifest, provided that nothing has failed. For example, if all selected tenants
+        // were erased, there is nothing to copy, but their expired snapshots must still be removed.
         let has_something_to_remove = manifest.failures.is_empty() && !self.history.manifests.is_empty();
         has_something_to_remove || self.earlier.list_owners().chain(manifest.list_owners()).any(is_new)
     }

@@ -153,8 +153,9 @@ impl<'a> History<'a> {
         Ok((index.catalog()?, index.documents().cloned().collect()))
     }
 
-    /// Reads the tenants and tokens from the snapshot entry `part`. Also lists the objects with their change history and usage. In a
-    /// file-by-file copy of a bucket, `part` lists no objects, so they are read from the paths that servers use.
+    /// Reads the list of tenants and tokens from the manifest entry `part`. Also returns the objects that hold its change history and the
+    /// usage records. If the backup is a file-by-file copy of a bucket, `part` has no index, so everything is read from the paths that
+    /// servers use.
     pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(TenantDirectoryCopy, Vec<IndexEntry>)> {
         let index = if part.index.is_empty() {
             let directory = match TenantDirectoryCopy::read(&self.place.bucket).await {

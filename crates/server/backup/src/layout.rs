@@ -13,7 +13,8 @@ use crate::place::PlaceKind;
 use crate::{DataLocation, ProgressReporter};
 
 pub(crate) const ADMIN: &str = "admin/";
-/// The folders of a tenant that are not copied as documents, because they are handled separately or the compactor recreates them.
+/// The subfolders of a tenant that a backup does not copy object by object. They either need special handling, or the compactor recreates
+/// them.
 const NOT_DOCUMENTS: [&str; 5] = ["blocks", "catalog", "deletes", "grace", "live"];
 /// The folders outside `tenants/` that list which tenants have findings or recording rules. They hold one empty object for each such
 /// tenant.
@@ -109,7 +110,8 @@ impl DataLocation {
     }
 }
 
-/// Replaces the tenant's name in the key of a document with `tenant`.
+/// Returns the object key `key` with its tenant name replaced by `tenant`. For example, `tenants/old/settings/1` becomes
+/// `tenants/new/settings/1`.
 pub(crate) fn key_for_tenant(key: &str, tenant: &TenantId) -> String {
     let mut words = Vec::from_iter(key.split('/'));
     if let Some(name) = words.get_mut(1) {

@@ -38,8 +38,8 @@ impl Activity {
     /// How long a lease may go without renewal before its run is presumed dead.
     fn abandoned_ms(self) -> u64 {
         match self {
-            // Keep this short, because other runs wait for these leases. It is safe: a run that was only slow checks its lease before it
-            // removes anything.
+            // Keep the timeout short, because other runs wait that long for the lease of a crashed run. A slow run may lose its lease this
+            // way. That is safe, because it checks the lease before it removes anything.
             Self::Writing | Self::Removing => 15_000,
             // The lease of a killed restore only postpones the removal of old snapshots, so a long timeout does no harm.
             Self::Reading => 600_000,
@@ -56,7 +56,7 @@ pub(crate) struct Lease<'a> {
 
 impl<'a> Lease<'a> {
     pub(crate) async fn announce(place: &'a DataLocation, activity: Activity) -> anyhow::Result<Self> {
-        // Use a new key for each lease, because some object stores allow only one write per key and second.
+        // Use a new key for each lease, because some object stores allow a key to be written only once per second.
         let key = format!("{}{:032x}", activity.folder(), place.clock.random());
         place.bucket.put(&key, Bytes::new()).await?;
         Ok(Self { place, key })

@@ -68,8 +68,8 @@ pub(crate) struct Part {
     pub(crate) at_ms: i64,
     /// Objects in the backup that were last modified before this time have had their checksums verified.
     ///
-    /// The value is the modification time, in the object store, of the first manifest that contains this copy. It is unknown while that
-    /// manifest is written, so it is filled in when the manifest is read.
+    /// The time is when the object store saved the first manifest that contains this entry. A manifest cannot contain the time of its own
+    /// upload, so the field is filled in when the manifest is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) verified_ms: Option<i64>,
     /// The retention (`--keep`) of the backup run that made this copy. Release 0.3.0 did not record it, so it defaults to the manifest's

@@ -97,7 +97,8 @@ impl SourceObject<'_> {
         }
         let chunk =
             if let ExpectedContent::BlockFile(file) = self.expected { file.checksum_chunk_bytes.max(1) } else { 1 };
-        // A piece must consist of whole chunks, because each chunk has one checksum.
+        // A block file has one checksum per `chunk` bytes. Round the size of each read up to whole chunks, so that each read can be
+        // verified on its own.
         let step = PIECE_BYTES.next_multiple_of(chunk);
         let mut context = Context::new(&SHA256);
         for start in (0..self.bytes).step_by(step as usize) {
@@ -145,7 +146,7 @@ pub(crate) async fn put(
     Ok(bucket.put(key, content).await?)
 }
 
-/// Whether an object was deleted before it could be read.
+/// Whether `error` says that an object does not exist, for example because it was deleted after it was listed.
 pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
     let storage_error = match error.downcast_ref() {
         Some(ReadError::Storage { source, .. }) => Some(source),

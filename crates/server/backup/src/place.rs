@@ -36,7 +36,7 @@ pub struct DataLocation {
 /// The kind of data in a [`DataLocation`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlaceKind {
-    /// The data of servers, a plain copy of that data, or an empty location.
+    /// Not a backup that Flamelake wrote: the servers' own folder or bucket, a file-by-file copy of it, or an empty location.
     Storage,
     /// A backup without manifests, which release 0.2.0 wrote.
     Mirror,

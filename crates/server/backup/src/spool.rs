@@ -71,8 +71,8 @@ impl Spool {
         let log = epoch.log_name();
         let mut segments = epoch.read_segments_after(0).await?;
         let mut last = 0;
-        // Ensures that a damaged segment is retried only once. It holds the value that `last` had at the most recent retry, so damage at
-        // the same position is recognised.
+        // `last` is the number of the last segment that was read successfully. `reread_after` is its value at the most recent retry. If
+        // both are equal at an error, the same segment has failed twice and is not retried again.
         let mut reread_after = None;
         while let Some(segment) = segments.next().await {
             match segment {

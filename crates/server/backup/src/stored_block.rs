@@ -36,7 +36,7 @@ impl StoredBlock {
         Ok(Self { bucket: bucket.clone(), folder: block_folder(tenant, block), meta, description })
     }
 
-    /// Reads every byte, and returns the digest of `block.json`.
+    /// Verifies the checksums of all files of the block. Returns the size and checksum of `block.json`.
     pub(crate) async fn verify(&self) -> anyhow::Result<Digest> {
         for file in &self.meta.files {
             self.source(&format!("{}{}", self.folder, file.name), file).verify().await?;

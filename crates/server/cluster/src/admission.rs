@@ -19,12 +19,13 @@ pub(crate) struct Admission(Arc<State>);
 #[derive(Debug, Default)]
 struct State {
     registered: AtomicBool,
-    /// Unix milliseconds. 0 = not read-only.
+    /// When the ingester became read-only, in Unix milliseconds, or 0 if it is not read-only.
     read_only_since_ms: AtomicI64,
 }
 
 impl Admission {
-    /// Lets pushes pass. Call it only once every new query includes this ingester.
+    /// Starts accepting pushes. Call it only after the queriers know this ingester, because their queries would otherwise miss the pushed
+    /// profiles.
     pub(crate) fn open(&self) {
         self.0.registered.store(true, Ordering::Release);
     }
@@ -43,7 +44,7 @@ impl Admission {
         Some(self.0.read_only_since_ms.load(Ordering::Acquire)).filter(|since| *since != 0)
     }
 
-    /// Fails with the reason if pushes may not pass.
+    /// Checks whether the ingester accepts pushes. Fails if it is read-only, or is joining or leaving the ring.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
         let refused = |why: &str| Err(StatusError::new(ErrorCode::FailedPrecondition, format!("this ingester {why}")));
         match (self.0.registered.load(Ordering::Acquire), self.read_only_since_ms()) {

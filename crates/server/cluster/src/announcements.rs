@@ -17,7 +17,8 @@ use crate::spreads::Spreads;
 /// Minimum time between two writes of the announcement, because every member reads each write.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The state that the roles of this process publish to the other members.
+/// The information that this process shares with the other cluster members: its storage format, and over how many ingesters it spreads each
+/// service.
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
     stored_format: AtomicU32,

@@ -31,7 +31,7 @@ pub struct ClusterConfig {
     /// If true, the process writes all in-memory rows to blocks and leaves the cluster at SIGTERM. If false, it keeps its write-ahead log
     /// for the next start.
     pub leaves_at_stop: bool,
-    /// How long committing all rows at shutdown may take.
+    /// The timeout for writing the ingester's in-memory rows to blocks at shutdown.
     pub commit_within: Duration,
     /// How long the ring considers a process alive after its last lease renewal.
     pub lease_ttl: Duration,
@@ -59,7 +59,7 @@ pub struct Cluster {
     admission: Admission,
     /// Whether the process leaves the ring at SIGTERM.
     leaves: AtomicBool,
-    /// False if the process stops because one of its parts has failed.
+    /// Whether an orderly shutdown has begun. It stays false if the process stops because one of its components has failed.
     is_stop_requested: AtomicBool,
     clock: SharedClock,
 }
@@ -179,7 +179,7 @@ impl Cluster {
         .await;
     }
 
-    /// Sets whether the process commits all rows and leaves the ring when it stops. This overrides the configuration.
+    /// Sets whether, at shutdown, the process writes its in-memory rows to blocks and leaves the ring. This overrides the configuration.
     pub fn set_should_leave_ring_at_shutdown(&self, should_leave: bool) {
         self.leaves.store(should_leave, Ordering::Relaxed);
     }
@@ -199,7 +199,8 @@ impl Cluster {
         self.registration.set_read_only(read_only).await
     }
 
-    /// Leaves the ring if this process is to leave permanently. This is the last step before the ports close.
+    /// Leaves the ring during shutdown if `should_leave_ring_at_shutdown` is true. Otherwise the process stays a member. This is the last
+    /// step before the ports close.
     pub(crate) async fn leave_at_stop(&self, ingester: Option<&Arc<Ingester>>) {
         self.is_stop_requested.store(true, Ordering::Relaxed);
         if self.should_leave_ring_at_shutdown() {

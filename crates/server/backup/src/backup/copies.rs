@@ -125,7 +125,8 @@ impl<'a> BackupObjects<'a> {
         Ok(())
     }
 
-    /// Returns the index entry of a block whose files are all in the backup, or `None` if the block is damaged.
+    /// Returns the index entry of a block that is already in the backup. The block is verified unless an earlier run has done so and it has
+    /// not changed since. Returns `None` if it is damaged or a file is missing.
     pub(super) async fn find_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<Option<IndexEntry>> {
         let is_unchanged = self.blocks_modified_ms.get(&block).is_some_and(|at_ms| *at_ms < self.verified_ms);
         if let Some(earlier) = self.earlier.get(block_json_key(tenant, block).as_str()).filter(|_| is_unchanged) {

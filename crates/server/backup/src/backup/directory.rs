@@ -81,8 +81,8 @@ impl Run<'_> {
 /// changes to tenants and tokens, and the last usage statement of each month. The backup has the only copy of such an object and must keep
 /// it.
 fn list_lost<'a>(earlier: &'a [IndexEntry], now: &[IndexEntry]) -> Vec<&'a IndexEntry> {
-    // Compare changes to tenants and tokens by their object keys. Compare usage statements by their folders, because servers replace a
-    // statement with a newer one in the same folder.
+    // Returns the name by which an object is recognised in both lists. For a change to tenants or tokens, that is its key. For a usage
+    // statement, it is its folder, because servers replace a statement with a newer one in the same folder.
     let lasting_name = |object: &IndexEntry| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
         "changes" => Some(object.key.clone()),
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),

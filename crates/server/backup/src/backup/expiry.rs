@@ -40,8 +40,8 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 first += 1;
                 continue;
             };
-            // Consecutive snapshots can share one copy of a tenant. Find `successor`, the first later snapshot that has a different copy of
-            // `owner`, or none.
+            // Consecutive snapshots can share one copy of the tenant `owner`. `successor` is the index of the first later snapshot that no
+            // longer has this copy. It is past the end if the newest snapshot still has the copy.
             let repeats = |manifest: &&Manifest| manifest.part(owner).is_some_and(|other| other.is_same_as(part));
             let successor = first + manifests[first..].iter().take_while(repeats).count();
             let is_old = ages_ms.get(successor).zip(keeps_ms.get(owner)).is_some_and(|(age, keep)| age >= keep);

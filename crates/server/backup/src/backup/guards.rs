@@ -32,8 +32,8 @@ impl Run<'_> {
     pub(super) async fn check_installation(&mut self, stored: &BTreeSet<TenantId>) -> anyhow::Result<()> {
         let BackupRequest { storage, tenants: named, force_replace, .. } = self.request;
         let backed_up = self.read_last_directory().await?.map(|last| last.directory).unwrap_or_default();
-        // Two kinds of tenant may be absent from the storage without data loss. One kind was erased. The other was created after a snapshot
-        // that has since been restored.
+        // Decide which of the backup's tenants the storage should still have. A tenant may be absent because it was erased, or because
+        // an older snapshot was restored. For example, restoring Monday's snapshot leaves out a tenant that was created on Tuesday.
         let is_expected = |tenant: &TenantId| {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
             !self.directory.was_erased_since(tenant, settings) && !self.was_restored(tenant)
@@ -50,7 +50,8 @@ impl Run<'_> {
         };
         ensure!(*force_replace, self.describe_other_installation(why));
         self.is_foreign = true;
-        // A run with `--replace` for selected tenants must keep the backups of the other tenants.
+        // Forget the previous snapshot only if this run backs up all tenants. If it backs up selected tenants, the backups of the other
+        // tenants must stay, even with `--replace`.
         if named.is_empty() {
             self.earlier = Manifest::default();
         }
@@ -141,7 +142,8 @@ impl Run<'_> {
         part.restored_ms.map_or(restored_ms > part.at_ms, |seen_ms| seen_ms != restored_ms)
     }
 
-    /// Fails if this run would destroy the last copy of most of a tenant's profiles.
+    /// Fails if this run would immediately drop more than half of a tenant's profiles from the backup. The backup had `before` profiles,
+    /// and `left` would remain. The check passes with `--replace`, or if `--keep` retains the old snapshot.
     pub(super) fn check_drop(&self, tenant: &TenantId, left: u64, before: u64) -> anyhow::Result<()> {
         ensure!(
             self.keep_ms_of(tenant.as_str()) > 0 || self.request.force_replace || left >= before.div_ceil(2),

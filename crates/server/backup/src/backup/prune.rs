@@ -185,7 +185,8 @@ impl BackupRequest<'_> {
 
     async fn remove_objects(&self, owner: &str, kept: &[Manifest], leases: Leases<'_>) -> anyhow::Result<()> {
         let backup = self.backup;
-        // A run for selected tenants does not touch other tenants, unless the newest snapshot no longer contains them.
+        // If this run backs up only selected tenants, leave the objects of other tenants alone. The exception is a tenant that the newest
+        // snapshot no longer contains.
         if !self.covers(owner) && kept.last().is_some_and(|newest| newest.part(owner).is_some()) {
             return Ok(());
         }

@@ -203,8 +203,8 @@ impl Run<'_> {
         if state.mismatch_with_backup_state(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);
         }
-        // Reuse a block only if its write-ahead logs are still in the catalog or still have segments. Any other log ended long ago, and its
-        // rows have since expired or were deleted.
+        // Reuse a block of the earlier backup only if the storage still knows the write-ahead logs that it was built from. A log is known
+        // if the catalog lists it or it still has segments. An unknown log ended long ago, and its rows have since expired or were deleted.
         let continues = |state: &CatalogState, meta: &BlockMeta| {
             let is_known = |log: &String| state.covered.contains_key(log) || is_logged(log);
             !meta.log_ranges.is_empty()

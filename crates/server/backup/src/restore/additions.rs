@@ -42,16 +42,18 @@ impl Transfer<'_> {
     pub(super) async fn add_missing(&self) -> anyhow::Result<()> {
         self.check_undone_deletes_have_ended().await?;
         self.adopt_interrupted_commit().await?;
-        // Restore settings, rules and findings before the blocks. Once the tenant has profiles, running servers write new findings for it.
-        // The restore skips a folder that has such new objects, so the old findings would be lost.
+        // Restore settings, rules and findings (analysis results, such as regressions) before the blocks. As soon as the tenant has
+        // profiles, running servers start to write new findings. The restore does not write to a folder that has new objects, so it could
+        // then no longer restore the old findings.
         if self.plan.scope == Scope::All {
             self.add_documents().await?;
         }
         self.commit_missing_rows().await?;
         self.check_no_new_delete().await?;
 
-        // Store the delete requests whose matching rows the restore has left out. The compactor then also removes the findings, such as
-        // regressions, that were based on those rows. Each request gets an empty range of log positions, so it deletes no further rows.
+        // Store the delete requests that the restore has already applied by leaving out their rows. The compactor then also deletes the
+        // analysis results (findings, such as regressions) that came from those rows. Each request is stored with a cutoff that covers no
+        // write-ahead log, so it deletes no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
             self.store_delete(&delete.request, &DeleteCutoff::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
@@ -98,11 +100,12 @@ impl Transfer<'_> {
         of_snapshot.chain(self.plan.target.deletes.iter().copied()).collect()
     }
 
-    /// Returns the log name under which restored blocks are committed. The catalog requires each new block to come from a write-ahead log,
-    /// so the restore invents one. The name is derived from the ids of all known delete requests.
+    /// Returns the name of a fictitious write-ahead log for the restored blocks. The catalog accepts a new block only if it comes from a
+    /// log.
     ///
-    /// Two concurrent restores get the same name, so only one of them can commit. A new delete request changes the name, so existing delete
-    /// requests never apply to rows that are restored later.
+    /// The name is derived from the ids of all known delete requests. Two concurrent restores therefore get the same name, and only one of
+    /// them can commit. After a new delete request, a restore gets a new name. That request does not cover the new log, so it cannot delete
+    /// the rows that are restored later.
     fn name_log(&self) -> String {
         let mut deletes = self.list_expected_deletes();
         deletes.extend(self.plan.deletes.iter().map(|delete| delete.id));
@@ -185,8 +188,9 @@ impl Transfer<'_> {
         self.check_life().await?;
         self.check_no_new_delete().await?;
         let state = storage.catalog.load(target).await?;
-        // Detect a concurrent restore, which would have advanced the last committed segment of this restore's log. The value 0 is accepted
-        // too, because a compactor of release 0.3.0 forgets the log once the retention has removed all its blocks.
+        // Fail if another restore has added a block in the meantime. Restores commit their blocks as segments of a fictitious write-ahead
+        // log, so the last segment number of that log would have changed. Accept 0 too: a compactor of release 0.3.0 forgets a log once all
+        // its blocks have expired.
         let watermark = state.last_flushed_segment(&range.log);
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;

@@ -111,8 +111,9 @@ impl<'a> Census<'a> {
 
     /// Compares one block of the snapshot with the tenant that is being restored, to find the profiles that the tenant lacks.
     ///
-    /// `own_flushes` identifies the blocks that this restore has already added to the tenant. If the compactor has turned those into hourly
-    /// sums, the comparison ignores these sums. They were made from other blocks of the snapshot, so they cannot contain rows of `block`.
+    /// `own_flushes` is the range of log segments under which this restore has committed its blocks so far. The compactor may already have
+    /// merged their profiles into one sum per hour. Such sums are ignored: they come from other blocks of the snapshot, so they cannot
+    /// contain rows of `block`.
     pub(super) async fn compare(
         &self,
         block: &LocatedBlock,

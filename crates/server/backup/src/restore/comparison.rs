@@ -100,7 +100,7 @@ impl Comparison {
         Self { tally: Tally::default(), missing: BTreeMap::new(), are_all_missing: true, retained_from_ns }
     }
 
-    /// Compares the rows of one group of services, and adds the result.
+    /// Compares the snapshot's rows in `sides` with the target tenant's rows, and adds the counts and the missing rows to this comparison.
     pub(super) fn add(&mut self, sides: &ComparedRows) {
         let hours = balance_hours(sides);
         for (series, rows) in &sides.block {
@@ -141,7 +141,8 @@ impl Comparison {
     }
 }
 
-/// The key of an hourly sum: profiles with equal keys can be added into the same sum.
+/// Identifies the profiles of one service and profile type in one hour. Profiles with the same key may have been merged into one hourly
+/// sum, so their totals are compared together.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Hour<'a> {
     service: &'a str,

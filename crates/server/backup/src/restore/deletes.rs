@@ -194,7 +194,7 @@ impl Run<'_> {
     }
 }
 
-/// Reads the request of a delete from the last of the `sources` that has a readable copy.
+/// Reads the delete request `id`. The `sources` are tried from last to first, and the first readable copy is returned.
 async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result<StoredDeleteRequest> {
     let mut outcome = Ok(None);
     for source in sources.iter().rev().filter(|source| source.has(id, DELETE_REQUEST_FILE_NAME)) {

@@ -110,8 +110,10 @@ impl Run<'_> {
         }
     }
 
-    /// Chooses the usage records and the change history of tenants and tokens to restore. These are all objects of the chosen snapshot
-    /// (`then`), plus the later changes in the newest snapshot (`now`). If any later change is damaged, all later changes are left out.
+    /// Chooses which usage records, and which recorded changes to tenants and tokens, to restore. `then` lists these objects in the chosen
+    /// snapshot, and `now` in the newest snapshot.
+    ///
+    /// Returns those of `then`, plus the later changes in `now`. If any later change is damaged, all later changes are left out.
     async fn choose_documents(
         &self,
         mut then: Vec<IndexEntry>,

@@ -44,8 +44,8 @@ impl Transfer<'_> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let fence_key = delete_key(&self.target.tenant, request.id, DELETE_CUTOFF_FILE_NAME);
         let request_key = delete_key(&self.target.tenant, request.id, DELETE_REQUEST_FILE_NAME);
-        // First write the fence, which holds the log positions up to which the delete applies. Without it, the request would also remove
-        // rows that are pushed after the restore.
+        // First write the cutoff (`fence`): the last position in each write-ahead log to which the delete applies. Without it, the request
+        // would also remove rows that are pushed after the restore.
         put(&storage.bucket, &fence_key, encode_with_checksum(fence).into(), *report).await?;
         put(&storage.bucket, &request_key, encode_with_checksum(request).into(), *report).await?;
         Ok([fence_key, request_key])

@@ -42,7 +42,7 @@ impl Run<'_> {
         for (tenant, _) in tenants.iter().filter(|_| !is_repeated) {
             ensure!(
                 self.is_unused(tenant).await?,
-                "the storage is in use: it already has data of tenant {tenant}. Restore into an empty storage, or name other tenants"
+                "the storage is in use: it already has data of tenant {tenant}. Restore into an empty storage, or restore only other tenants by naming them"
             );
         }
         self.check_undone_deletes(&tenants, records, RestoreMode::Installation).await?;

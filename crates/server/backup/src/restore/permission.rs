@@ -78,7 +78,8 @@ impl Life<'_> {
     }
 }
 
-/// Release 0.3.0 named the log of a restore after the checksum of the snapshot's catalog.
+/// Returns the name of the fictitious write-ahead log under which release 0.3.0 committed restored blocks. It is derived from the checksum
+/// of the snapshot's `catalog`.
 fn name_legacy_log(catalog: &CatalogState) -> String {
     let sha256 = Digest::from_content(&catalog.to_checkpoint()).sha256;
     format!("{LEGACY_LOG_PREFIX}{}", Ulid(u128::from_str_radix(&sha256[..32], 16).unwrap_or_default()))
@@ -153,7 +154,8 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Builds the settings of a tenant. Each entry of `origins` is the source of a restore, and whether that restore is complete.
+    /// Builds tenant settings for a test. `life` is the number of earlier tenants with the same name. Each entry of `origins` names a
+    /// tenant that was restored into this one, and says whether that restore is complete.
     pub(in crate::restore) fn settings(life: u64, state: &str, origins: &[(&str, bool)]) -> TenantSettings {
         let origins =
             origins.iter().map(|(life, is_complete)| ((*life).to_owned(), json!({"is_complete": is_complete})));
@@ -162,8 +164,10 @@ pub(super) mod tests {
         serde_json::from_value(record).unwrap()
     }
 
-    /// Test helper that decides whether a snapshot may be restored into the tenant `name`. The snapshot is of the second tenant named
-    /// `acme`, which was itself restored from the first. `facts` has a keyword, such as `legacy-restore`, for each condition that is true.
+    /// Test helper that decides whether a fixed snapshot may be restored into the tenant `name`. `facts` lists the conditions that hold as
+    /// keywords, such as `legacy-restore`.
+    ///
+    /// The snapshot's tenant has this history: `acme` was erased, created again, and then filled by a restore of the erased `acme`.
     fn judge(name: &str, target: &TenantSettings, facts: &str) -> Result<Relation, String> {
         let acme = TenantId::parse("acme").unwrap();
         let name = TenantId::parse(name).unwrap();

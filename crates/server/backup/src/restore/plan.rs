@@ -117,8 +117,8 @@ impl Run<'_> {
             }
         };
 
-        // The target tenant's delete requests apply to the restored profiles too. Requests from before it first received this customer's
-        // profiles are ignored.
+        // Decide which of the target tenant's delete requests to ignore. Those made before it first received this customer's profiles were
+        // meant for other data. All its other requests apply to the restored profiles.
         let ignored = match kinship {
             Kinship::Same | Kinship::PossibleHeir => BTreeSet::new(),
             Kinship::Heir { earlier_deletes } => earlier_deletes,
@@ -181,15 +181,16 @@ impl Run<'_> {
         {
             return Ok(true);
         }
-        // Check the objects too, because some object stores still list a folder after it was emptied.
+        // The tenant is unused if its folder has no subfolders or no objects. The second check is needed because some object stores still
+        // list a subfolder after it was emptied.
         let folder = format!("tenants/{tenant}/");
         Ok(storage.bucket.list_folders(&folder).await?.is_empty() || storage.bucket.list(&folder).await?.is_empty())
     }
 
     fn has_profiles(&self, target: &StoredTenant, kinship: &Kinship, method: Method) -> bool {
-        // Rows in the destination's write-ahead logs normally count as existing profiles. The exception is a tenant that is restored from
-        // its own snapshot while no server runs. The next server then replays only the rows that the restored blocks lack, so nothing is
-        // duplicated.
+        // Profiles in the destination's write-ahead logs normally count as profiles that the target tenant already has. Ignore them if the
+        // tenant is restored from its own snapshot with `Method::Checkpoint`. The restored catalog then records how much of each log is in
+        // blocks, so the next server replays only the rest.
         let are_logs_its_own = method == Method::Checkpoint && *kinship == Kinship::Same;
         let has_logged_rows = self.storage_logs.has_rows_above(&target.name, &target.catalog);
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)
@@ -204,7 +205,8 @@ impl Run<'_> {
         version: PartVersion<'_>,
     ) -> bool {
         let has_data = !stored.is_unused || self.storage_logs.has_rows_above(&stored.name, &stored.catalog);
-        // Log names contain random ids, so a shared log proves that both are the same installation.
+        // The names of write-ahead logs contain random ids. If the snapshot and the storage both know the same log, they must be from the
+        // same installation.
         let stored_logs = stored.catalog.last_flushed_segments();
         let is_stored = |log: &String| stored_logs.contains_key(log) || self.storage_logs.has_log(&stored.name, log);
         let shares_log = snapshot.catalog.covered.keys().any(|log| !log.starts_with('@') && is_stored(log));

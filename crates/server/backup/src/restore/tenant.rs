@@ -26,7 +26,8 @@ pub(super) struct RestoredDirectory<'a> {
     /// Whether the destination has kept the list of tenants and tokens that it had before. That list may lack the limits of the restored
     /// tenants.
     pub(super) is_own: bool,
-    /// Whether the usage records were restored too. They already include the restored profiles.
+    /// Whether the usage records for billing were restored too. If so, they already count the restored profiles, which must not be billed
+    /// again.
     pub(super) has_usage: bool,
 }
 

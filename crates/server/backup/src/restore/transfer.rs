@@ -63,7 +63,7 @@ impl Transfer<'_> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
         ensure!(
             now.count_earlier_tenants_with_same_name() == self.target.number && !now.is_erased(),
-            "the restore has stopped, because the tenant was removed during its restore"
+            "the restore has stopped, because the target tenant was removed during its restore"
         );
         Ok(())
     }

@@ -15,7 +15,8 @@ pub struct ChangesToUndo {
 }
 
 impl ChangesToUndo {
-    /// Adds the id of a delete, `token:NAME` or `tenant:NAME`.
+    /// Parses one value of the `--undo` flag, and adds it to the changes to undo. The value is the id of a delete request, `token:NAME` or
+    /// `tenant:NAME`.
     pub fn add_flag_value(&mut self, flag_value: &str) -> anyhow::Result<()> {
         // A value without a prefix is the id of a delete.
         let (kind, name) = flag_value.trim().split_once(':').unwrap_or(("delete", flag_value.trim()));
