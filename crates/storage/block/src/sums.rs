@@ -1,10 +1,13 @@
 //! The sums that the compactor precomputes when it merges blocks, and which of them can answer a query (docs/formats/block.md#sums).
 //!
-//! Sums are stored per *step*, a fixed interval such as an hour. A query divides its range into *cells*, one for each value that it
-//! returns. A step that the edge of a cell or of the range cuts in two is a *gap*, and must be read from single profiles. A *pool* is a
-//! group of series whose pushes are summed together.
+//! - A *step* is the fixed time interval that one sum covers, such as an hour.
+//! - A *cell* is the time interval for which a query returns one value.
+//! - A *gap* is a step whose sum the query cannot use, because a cell begins or ends inside it. For example, a query from 10:30 must read
+//!   individual profiles until 11:00.
+//! - A *pool* is a group of continuously profiled processes whose profile totals are added up.
 //!
-//! A stored step has sums for the whole partition. So `block.json` alone shows whether a query needs single profiles, and for which times.
+//! If a partition has hourly sums, it has them for all of its profiles, and likewise for other step lengths. So `block.json` alone shows
+//! for which times a query needs individual profiles.
 
 use flamelake_model::coverage::ConsecutivePushesSummary;
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
@@ -14,8 +17,8 @@ use crate::meta::PartitionMeta;
 /// Minimum number of profiles for which a partition gets precomputed sums. A smaller partition is read just as quickly
 /// without them.
 pub const PROFILES_MIN_FOR_PRECOMPUTED_SUMS: u64 = 1000;
-/// The shortest query range for which profile totals that were added up over many processes may be used. A rate from such totals can
-/// misjudge the elapsed time by one push interval. That error would matter in a shorter range.
+/// The shortest time range for which a query may use profile totals that were added up over many processes. These totals give the elapsed
+/// time only to within the time between two pushes. Over a shorter range, that error would distort a rate too much.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 
 /// The kind of rows in one section of the table `pushes`, which holds precomputed totals of profiles. A *pool* is a group of continuously
@@ -26,7 +29,8 @@ pub enum ProfileTotalsSectionKind {
     /// holds the index of the pool's first series. `duration_ns` holds the pool's ratio of elapsed time to profiled time, as a scaled
     /// integer.
     Members,
-    /// Each row has the profile totals of a whole pool, added up. A pool is identified by its first series.
+    /// Each row has the profile totals of a pool, a group of continuously profiled processes, added up. The row's `series` is the pool's
+    /// first series.
     Pools,
     /// Each row has the profile totals of one series that is not included in the added-up rows of `Pools`.
     Unpooled,
@@ -83,7 +87,8 @@ pub struct BucketedTimeRange {
 pub enum UsablePrecomputedSums {
     /// The number, duration and total value of the profiles of each individual series.
     Pushes(BucketedTimeRange),
-    /// Like `Pushes`, but the totals of continuously profiled processes are read already added up, in groups that are called pools.
+    /// The number, duration and total value of profiles, added up over groups of continuously profiled processes (pools). The other
+    /// processes are read per series, as with `Pushes`.
     Pools(BucketedTimeRange),
     /// The values per stack, summed over all series of a service.
     Stacks(BucketedTimeRange),
@@ -142,8 +147,8 @@ impl BucketedTimeRange {
     /// 11:00. It can, however, if the partition has no profiles before 10:30.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
         let (first_ms, last_ms) = time_range_ms(partition);
-        // If the cell length is a multiple of `step_ms`, cell boundaries never cut through a summed interval. Only the two ends of the
-        // range can.
+        // If the query returns one value per multiple of `step_ms`, no precomputed sum is split between two values. Only the two ends of
+        // the query's range can then cut through a sum.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
         let edges = cells
             .intervals_overlapping_partition(partition)

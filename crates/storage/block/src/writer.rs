@@ -56,8 +56,8 @@ pub struct BlockIdAndOrigin {
     pub sources: Vec<Ulid>,
 }
 
-/// The additional metadata of a block of format version 2 or later. It says which subset of the tenant's services the block holds, and how
-/// the merge that wrote the block transformed its input rows.
+/// The metadata that only blocks of format version 2 or later have. It says which of the tenant's services the block holds. It also says
+/// whether the merge that wrote the block split its input, or reduced it to hourly sums.
 #[derive(Clone, Debug)]
 pub struct ShardMetadata {
     /// The subset of the tenant's services that the block holds.
@@ -66,10 +66,10 @@ pub struct ShardMetadata {
     pub is_split: bool,
     /// Whether the rows are hourly sums instead of individual profiles. See [`BlockMeta::is_hourly`].
     pub is_hourly: bool,
-    /// The additional labels that the hourly sums keep. See [`BlockMeta::hourly_labels`].
+    /// The labels that the block's hourly sums keep in addition to the standard ones. See [`BlockMeta::hourly_labels`].
     pub hourly_labels: Option<Vec<String>>,
-    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. It places the empty block in the same time range as
-    /// the blocks of the tenant's other services. The block is then merged and expires on the same schedule as those.
+    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. Without it, an empty block would have no time range.
+    /// With it, the block is merged and expires together with the blocks of the tenant's other services from that time.
     pub empty_time_ns: i64,
 }
 
@@ -239,7 +239,8 @@ impl BlockWriter {
         self.end_partition(open)
     }
 
-    /// Writes the symbols of a partition whose series come later. The arguments are those of [`PartitionStream`].
+    /// Starts a partition and writes its symbols. Then add its series with `write_series`, and finish it with `end_partition`. The fields
+    /// of [`PartitionStream`] describe the arguments.
     pub fn begin_partition(
         &mut self,
         service_name: String,

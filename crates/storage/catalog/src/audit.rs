@@ -80,8 +80,8 @@ impl CatalogStore {
         })
     }
 
-    /// Finds out which of the blocks that the catalog does not list hold deleted rows. A listed block is checked only if it shares rows
-    /// with an unlisted one, or if commits are lost.
+    /// Finds the stored blocks that contain rows which a user has deleted. It checks the blocks that the catalog does not list. A listed
+    /// block is checked only if it shares rows with an unlisted one, or if the catalog has lost commits.
     async fn check_deletes(&self, tenant: &TenantId, evidence: &mut AuditInput<'_>) -> Result<(), CatalogError> {
         if evidence.erasures.deletes.is_empty() {
             return Ok(());
@@ -94,11 +94,11 @@ impl CatalogStore {
         self.find_deleted_rows(tenant, &mut evidence.erasures, blocks).await
     }
 
-    /// Repeats the comparison of the catalog with the stored blocks, but also considers the input blocks of earlier merges. Returns the
-    /// better of the two results.
+    /// Tries to improve `audit`, a comparison of the catalog with the stored blocks, by putting the input blocks of a merge in place of the
+    /// merged block. Returns the better of the old and the new result.
     ///
-    /// The inputs can replace their merged block in two cases. Either its files are missing, or it partly overlaps a block that the catalog
-    /// does not list.
+    /// This helps if files of the merged block are missing. It also helps if the merged block shares some rows with a block that the
+    /// catalog does not list.
     async fn undo_merges(
         &self,
         tenant: &TenantId,
@@ -126,8 +126,10 @@ impl CatalogStore {
         Ok(if !has_all_rows || unmerged.rescues_more_than(&audit) { unmerged } else { audit })
     }
 
-    /// Returns the catalog state, with the full list of services loaded for blocks that may come from a large flush. A large flush writes
-    /// several blocks with the same ranges of write-ahead logs. Only their services show that they are not duplicates.
+    /// Returns the catalog state, with the full list of services loaded for blocks that may come from a large flush.
+    ///
+    /// A large flush divides its services among several blocks, which all record the same ranges of write-ahead logs. Without their lists
+    /// of services, these blocks would look like duplicates of each other.
     async fn with_services_of_flushes<'a>(
         &self,
         tenant: &TenantId,

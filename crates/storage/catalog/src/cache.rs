@@ -1,8 +1,10 @@
 //! A cache of each tenant's newest known catalog state, limited in bytes, tenants and blocks (docs/design/catalog.md#the-cache).
 //!
 //! Background jobs go through all tenants in turn. If they do not all fit, plain LRU would evict each tenant just before it is needed. The
-//! cache therefore has two segments. A tenant starts as a *newcomer* in the small segment. It becomes *settled*, in the main segment, if
-//! there is room. Otherwise it must have been used twice since the settled tenant that it would evict was last used.
+//! cache therefore has two segments. A tenant starts as a *newcomer* in the small segment, and moves to the main segment of *settled*
+//! tenants if there is room.
+//!
+//! If the main segment is full, newcomer A evicts settled tenant B only if A was used twice since B's last use, or if B has long been idle.
 
 mod traces;
 
@@ -64,7 +66,7 @@ impl Size {
         }
     }
 
-    /// Whether the size exceeds `1 / share` of `max` in any unit.
+    /// Whether the number of tenants, blocks or bytes exceeds its limit in `max` divided by `share`.
     fn exceeds(self, max: Self, share: usize) -> bool {
         self.tenants > max.tenants / share || self.blocks > max.blocks / share || self.bytes > max.bytes / share
     }
@@ -82,8 +84,8 @@ struct Entry {
     confirmed: ConfirmedState,
     bytes: usize,
     used: u64,
-    /// If the tenant was evicted and then cached again, the logical time of its last use before the eviction. 0 if there is no record of an
-    /// eviction. It shows whether a newly cached tenant is used repeatedly.
+    /// When the tenant was last used before its previous eviction, by the cache's logical clock. 0 if no eviction is on record. With this,
+    /// the cache can tell a tenant that keeps returning from one that is used only once.
     used_before: u64,
     is_settled: bool,
 }
@@ -108,8 +110,8 @@ pub(crate) struct Cache {
     newcomers: Queue,
     settled: Queue,
     traces: EvictedCatalogs,
-    /// For each tenant, the erasure count of its name when its catalog was last used. The count rises whenever a tenant of that name is
-    /// erased. If it has risen since, the name may belong to a new tenant, and the cached catalog is obsolete.
+    /// For each tenant name, how often a tenant of that name had been erased when its catalog was last used. If the number is higher now,
+    /// the cached catalog belongs to an erased tenant and must be dropped.
     endings: HashMap<TenantId, u64>,
     max: Size,
     tick: u64,

@@ -47,8 +47,7 @@ pub(crate) struct Chain {
     pub(crate) seal: Option<Seal>,
     /// When the listing of the catalog's objects was requested from the bucket.
     pub(crate) listed_at: DualClockInstant,
-    /// The last time at which this state was known to be the newest: when a request was sent that found no later version. `None` if no
-    /// request confirmed that.
+    /// When the request was sent that confirmed that the bucket has no newer version of the catalog. `None` if no request confirmed that.
     pub(crate) confirmed_at: Option<DualClockInstant>,
 }
 
@@ -57,8 +56,8 @@ pub(crate) struct Chain {
 pub(crate) struct Damage {
     /// The key of each damaged object, and what is wrong with it.
     pub(crate) objects: Vec<(String, String)>,
-    /// Whether the catalog's oldest commits are missing, and no checkpoint replaces them. Rows that were flushed but are in no block may
-    /// then simply have expired, so they cannot be reported as lost.
+    /// Whether the catalog's oldest commits are missing, and no checkpoint includes their changes. These commits may have removed expired
+    /// blocks. So a repair cannot tell whether flushed rows that are in no block were lost or have expired.
     pub(crate) base_lost: bool,
 }
 
@@ -93,8 +92,8 @@ impl CatalogStore {
         // Fetch the checkpoint and the commits above it concurrently, which saves a round trip.
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
-        // The prefetch also requested the version after the last listed one. If that version does not exist, the state is known to be the
-        // newest without a further request.
+        // The earlier batch of requests also asked for the version after the last listed one. If that version does not exist, this state is
+        // the newest, and no further request is needed to confirm it.
         let is_newest =
             matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(ChainObject::Absent)));
         let confirmed_at = is_newest.then_some(requested_at);
@@ -183,7 +182,7 @@ impl Chain {
         let next = self.state.version + 1;
         if version > next {
             let reason = format!(
-                "the catalog commits from this object up to version {} are missing, and no checkpoint of the catalog includes their changes",
+                "the catalog commits from version {next} up to version {} are missing, and no checkpoint of the catalog includes their changes",
                 version - 1
             );
             self.damage.note(keys::commit(tenant, next), reason);

@@ -14,8 +14,8 @@ pub(crate) const FORMAT: u32 = 1;
 /// The catalog format that introduced shards (blocks with a subset of a tenant's services), and entries that hold only a part of a block's
 /// metadata.
 pub const CATALOG_FORMAT_WITH_SHARDS: u32 = BLOCK_VERSION_WITH_SHARDS;
-/// The format to which a catalog is upgraded when its retention period is set through the admin API. Releases without that API would ignore
-/// this retention period. This is the lowest format that they refuse to read.
+/// The format to which a catalog is upgraded when its retention period is set through the admin API. Older releases without that API would
+/// ignore the retention period. The upgrade prevents that, because they refuse to read this format.
 pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_TIME_PERIODS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
@@ -38,7 +38,8 @@ pub struct Commit {
     /// blocks of `add`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub covered: BTreeMap<String, (u64, u64)>,
-    /// Raises the catalog's floor: after this commit, no block with an id at or below the floor can be added.
+    /// After this commit, the catalog rejects new blocks with this id or a lower one. This keeps a delayed commit from adding a block whose
+    /// files were already deleted as garbage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub floor: Option<Ulid>,
     /// Blocks that were removed earlier and whose files have now been deleted, so that the catalog can stop tracking them.
@@ -47,8 +48,8 @@ pub struct Commit {
     /// The names of write-ahead logs that have been deleted completely. The catalog drops its record of how far each of them was flushed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drop_logs: Vec<String>,
-    /// Moves the catalog to format 2. It is stored as the commit's `format`. See
-    /// [`CatalogStore::upgrade_catalog_to_format_2`](crate::CatalogStore::upgrade_catalog_to_format_2).
+    /// Whether this commit upgrades the catalog to format 2. This flag is not serialised; the stored commit has the new `format` instead.
+    /// See [`CatalogStore::upgrade_catalog_to_format_2`](crate::CatalogStore::upgrade_catalog_to_format_2).
     #[serde(skip)]
     pub upgrades: bool,
 }

@@ -19,7 +19,7 @@ const COMMITS_MAX: u64 = 1 << 30;
 /// Maximum number of attempts to read a catalog that looks damaged and keeps changing.
 const ATTEMPTS_MAX: u32 = 16;
 
-/// Why a catalog does not look like a continuation of its copy in an earlier backup.
+/// A sign that a tenant's catalog has lost data or was replaced since it was last backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupMismatch {
     /// The catalog's version is lower than the version of the copy.
@@ -82,9 +82,10 @@ impl CatalogStore {
         Ok(found)
     }
 
-    /// Whether there is a harmless reason why the catalog refers to none of the write-ahead logs in its backup copy, `earlier`. The
-    /// harmless reason is that all rows of those logs have expired or were deleted. A commit since the backup has then removed one of those
-    /// logs or their blocks. A catalog that was lost and recreated has no such commit.
+    /// Whether normal expiry or deletion can explain why the catalog refers to none of the write-ahead logs in its backup copy, `earlier`.
+    ///
+    /// It looks for a commit since the backup that removes one of the backup's logs or blocks. A catalog that was lost and recreated has no
+    /// such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,
@@ -126,8 +127,8 @@ impl CatalogStore {
 }
 
 impl CatalogState {
-    /// Converts the state for a backup, by dropping the parts that apply only to the original bucket. The backup has no record of which
-    /// write-ahead logs hold unflushed rows. It also omits removed blocks whose files still await deletion.
+    /// Returns the state as a backup stores it. It drops what applies only to the original bucket: the record of which write-ahead logs
+    /// hold unflushed rows, and the removed blocks that await deletion.
     #[must_use]
     pub fn into_backup_copy(self) -> Self {
         let covered = self.last_flushed_segments();

@@ -105,8 +105,8 @@ impl DeleteCutoff {
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
     /// a block without log ranges.
     pub fn has_any_rows_before_cutoff(&self, ranges: &[LogRange]) -> bool {
-        // An older release may have written one block with rows from both before and after the start of the delete request. The request
-        // then applies to that whole block, because all of the earlier rows must be deleted.
+        // Compare with the start of each range. A block from an older release can have rows from both before and after the delete request
+        // began. Such a block must match too, because its earlier rows must be deleted.
         let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
@@ -118,8 +118,8 @@ impl DeleteCutoff {
 
     /// Whether the delete request must remove its matching rows from this block.
     ///
-    /// This is false for a merged block with rows from both before and after the delete began. Such a merge happens only after the older
-    /// blocks were rewritten, so any matching rows were pushed after the delete.
+    /// This is false for a merged block with rows from both before and after the delete began. Old and new blocks are merged only after the
+    /// delete has removed its rows from the old ones. Any rows that still match were therefore pushed later, and must stay.
     pub fn applies_to(&self, meta: &BlockMeta) -> bool {
         if meta.level == 0 {
             self.has_any_rows_before_cutoff(&meta.log_ranges)
@@ -136,7 +136,7 @@ pub struct BlockEmptiedByDelete {
     format: u32,
     /// The id of the block whose rows all matched the delete.
     pub block: Ulid,
-    /// The id that the rewritten block would have had.
+    /// The id that was chosen for the rewritten copy of the block. That copy does not exist, because no rows were left.
     pub result: Ulid,
     /// The ranges of write-ahead logs that the block covered.
     pub log_ranges: Vec<LogRange>,

@@ -140,10 +140,11 @@ impl<'a> PartitionIndex<'a> {
     }
 }
 
-/// Returns the first series of each run.
+/// Returns the first series of each run, a group of consecutive series with the same profile type.
 ///
-/// Series are sorted by labels, and `__profile_type__` sorts early. So equal types are adjacent, unless label names begin with capitals.
-/// Many short runs are not worth caching separately, so they are treated as one run.
+/// Series are sorted by their labels, and `__profile_type__` sorts before lower-case label names. So series of one type are usually
+/// adjacent. A label name such as `Zone` sorts earlier, and can break them up into many short runs. If there are more than `RUNS_MAX` runs,
+/// all series are treated as one run.
 fn runs_of_types(labels: &[Labels]) -> Vec<u32> {
     let mut starts = Vec::new();
     let mut last = None;

@@ -24,7 +24,8 @@ pub struct SampleFetchPlan {
     /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
-    /// The free space in bytes of the cache for complete profile types, after subtracting what this query will add to it.
+    /// The bytes that will still be free in the sample cache once this query has filled it. This is the cache that holds all samples of a
+    /// profile type as one entry.
     room: usize,
     /// Bytes that the query will try to add to the cache of individual profiles and precomputed sums.
     piece_bytes: usize,
@@ -183,8 +184,8 @@ impl BlockReader {
                     let more = self.missing_rows(part, series, from, to, SampleReadMode::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
-                    // `missing_rows` may have reserved cache space for all samples of the profile type, and would do so again for each time
-                    // range. These samples are cached only once, so undo the reservation here and remember only the largest.
+                    // Each call of `missing_rows` may reserve cache space for the same samples, which are cached only once. So restore the
+                    // free space after each call, and keep the lowest value in `left` to apply it after the loop.
                     left = left.min(std::mem::replace(&mut plan.room, room));
                 }
             }

@@ -120,7 +120,8 @@ pub(super) fn dictionary_index_bits(entries: usize) -> u32 {
     usize::BITS - entries.saturating_sub(1).leading_zeros()
 }
 
-/// Appends one run in Parquet's RLE/bit-packing hybrid: a varint of the length and a zero bit, then the value, padded to whole bytes.
+/// Appends `rows` repetitions of `value` in Parquet's RLE/bit-packing hybrid encoding. The header is `rows << 1` as a varint. The value
+/// follows, with its `width` bits padded to whole bytes.
 pub(super) fn put_run(out: &mut Vec<u8>, rows: u32, value: u32, width: u32) {
     put_varint(out, u64::from(rows) << 1);
     out.extend_from_slice(&value.to_le_bytes()[..width.div_ceil(8) as usize]);

@@ -14,8 +14,8 @@ use parquet::errors::{ParquetError, Result};
 
 use super::column::{Column, labels_builder};
 
-/// Number of small batches that are concatenated into one. A large partition fills its row group before it has this many batches, so its
-/// rows are not copied.
+/// When this many batches have accumulated, they are concatenated into one. A large partition fills its row group with fewer batches, so it
+/// avoids this copy.
 const LOOSE_BATCHES_MAX: usize = 64;
 
 /// The batches of one row group. Each batch has all columns.

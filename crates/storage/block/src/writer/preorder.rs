@@ -44,7 +44,7 @@ impl Preorder {
             size: vec![0; count],
             parent: vec![0; count],
         };
-        // For each old node, the new id that its next child gets.
+        // For each node, indexed by its old id, the new id to assign to the next of its children that the loop visits.
         let mut next = vec![0_u32; kept.len()];
         for old in (0..kept.len()).filter(|old| kept[*old]) {
             let slot = &mut next[parents[old] as usize];

@@ -18,8 +18,9 @@ use crate::table::PUSH_COLUMNS;
 
 /// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
 const REDUCTION_MIN: usize = 6;
-/// A process counts as continuously profiled if its elapsed time divided by its profiled time is in this range. For example, 10 seconds of
-/// profiles in every 11 seconds give 1.1. A higher ratio means that profiles are missing, and they could be in another block.
+/// A process counts as continuously profiled if its elapsed time divided by its profiled time is in this range. For example, one 10-second
+/// profile every 11 seconds gives 1.1. A higher ratio means that some profiles of the process are missing here, perhaps because they are in
+/// another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
 /// Processes are added up in one pool only if their weights round to the same multiple of this value. A weight is elapsed time divided by
 /// profiled time. Queries use the same tolerance when they group processes by weight.
@@ -34,8 +35,8 @@ pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
 struct Pool {
     /// For each process in the pool, the indexes of its series.
     processes: Vec<Vec<u32>>,
-    /// The total cost of the pool's processes. The cost of a process is the sum of the absolute totals of its profiles, plus 1 so that it
-    /// is never 0.
+    /// The sum of the absolute profile totals of the pool's processes, such as their CPU time. Each process adds 1 more, so that the sum is
+    /// never 0. It is the divisor for `weighted_cost`.
     cost: f64,
     /// The sum of `weight * cost` over the pool's processes, where a weight is elapsed time divided by profiled time. Dividing this sum by
     /// `cost` gives the pool's average weight.

@@ -39,7 +39,8 @@ pub(super) struct Rows {
 #[derive(Default)]
 struct PeriodSums {
     step_s: u32,
-    /// Number of shorter time intervals whose sums have been added to this one.
+    /// How many shorter intervals have been added to these sums. For an hour, this is the number of its 5-minute intervals that have been
+    /// added.
     parts: u32,
     /// The index of the summed time interval, counted from the Unix epoch. It is the interval's start time divided by its length.
     number: i64,

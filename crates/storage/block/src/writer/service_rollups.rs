@@ -1,7 +1,7 @@
 //! Computes the rollups of a whole service: for each profile type, the sums of all its series over a day, 6 hours, an hour and 5 minutes.
 //!
-//! These four lengths are the *steps*, and one interval of a step is a *period*. A step is stored only if it has far fewer rows than the
-//! samples that it replaces.
+//! The code calls such a length a *step*, and one concrete interval, such as 10:00 to 11:00, a *period*. The sums of one length are stored
+//! only if they have far fewer rows than the original samples.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use flamelake_model::{Labels, SECOND_NS, label_name};
 use super::rollups::Rows;
 
 const STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// How many entries at the start of `STEPS_S` count as long intervals: a day and 6 hours. Sums over 6 hours are stored only if no sums over
-/// shorter intervals are stored.
+/// The number of entries in `STEPS_S` that are longer than an hour: the first two, a day and 6 hours. If hourly sums are stored, the sums
+/// over 6 hours are left out.
 const LONG_STEPS: usize = 2;
 /// A service's precomputed sums must have at least this many times fewer rows than its samples. If they have too many rows, the sums with
 /// the shortest time interval are dropped first.
 const REDUCTION_MIN: usize = 16;
-/// The factor by which a service's sums must reduce its rows if only the sums over a day and over 6 hours are left. It is lower than
-/// `REDUCTION_MIN`, because these sums matter most. Without them, a query of a long time range would have to read the partition's
-/// individual profiles.
+/// If a service has only sums over a day and over 6 hours, they must have at least this many times fewer rows than its samples. This is
+/// less strict than `REDUCTION_MIN`, because these sums matter most. Without them, a query of a long time range would have to read the
+/// partition's individual profiles.
 const LONG_REDUCTION_MIN: usize = 4;
 
 /// The sums for each profile type and time interval. The key is the first series of the profile type, and the index of the interval. The
@@ -129,7 +129,7 @@ impl ServiceRollups {
         self.rows = self.periods.values().map(|(_, sums)| sums.len()).sum();
     }
 
-    /// Gives up the shortest interval length, and merges its sums into the intervals of the next longer one.
+    /// Switches the sums to the next longer time interval. For example, twelve sums over 5 minutes become one sum over an hour.
     fn lengthen(&mut self) {
         let shorter = std::mem::take(&mut self.periods);
         if let [.., long_s, short_s] = self.steps_s {

@@ -117,7 +117,8 @@ impl<'a> UsedSymbols<'a> {
         ]
     }
 
-    /// Returns the sorted build ids of the locations that have no lines.
+    /// Returns the sorted build ids of the binaries that have unsymbolised locations, which have no function or line. The list is cut off
+    /// at `UNSYMBOLISED_BUILD_IDS_MAX` ids.
     pub(super) fn native_build_ids(&self) -> Vec<String> {
         let build_id = |old: &u32| {
             let location = self.source.location(*old);
@@ -200,8 +201,8 @@ impl<'a> Functions<'a> {
         nodes.old_of_new[1..].iter().for_each(|node| is_used[source.function_node_name(*node) as usize] = true);
         let used_names = || (0..source.name_count()).filter(|name| is_used[*name as usize]);
         let named: HashSet<&str> = rows.iter().map(|(row, _)| row.name).collect();
-        // A node of the function tree can have a name that no function has. The table `fnstacks` stores names as rows of `functions`, so
-        // add a row for each such name.
+        // The table `fnstacks` stores each node's name as a reference to a row of `functions`. If no function has a node's name, add a
+        // placeholder row with that name.
         let bare: BTreeSet<&'a str> =
             used_names().map(|name| source.name(name)).filter(|name| !named.contains(name)).collect();
         rows.extend(

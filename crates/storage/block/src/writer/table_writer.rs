@@ -29,7 +29,8 @@ use crate::table::{ColumnEncoding, Table};
 const GROUP_ROWS_MIN: u64 = 64 * 1024;
 /// Number of rows at which a row group is written. It also limits how much uncompressed data the writer holds.
 const GROUP_ROWS_MAX: u64 = 1024 * 1024;
-/// Small partitions stop sharing a row group when it holds this much memory, because names and labels can be long.
+/// A row group that small partitions share is written once it takes this many bytes of memory. A limit on rows is not enough, because rows
+/// with long names or labels can be large.
 const GROUP_BYTES_MAX: usize = 16 << 20;
 /// Maximum number of rows per page. It is small enough to read a series without its neighbours, and large enough to
 /// compress well.

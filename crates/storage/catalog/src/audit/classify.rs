@@ -20,7 +20,8 @@ pub enum ReasonToKeepUnlistedBlock {
     Unreadable(String),
     /// Files that the block's `block.json` lists are missing or have the wrong size.
     Incomplete,
-    /// The block had no `block.json` when a damaged catalog was repaired. The catalog may have listed it before the damage.
+    /// The block has no `block.json`, like an unfinished upload. But it was already in this condition when a damaged catalog was repaired,
+    /// so it may be a committed block that has lost this file.
     Unexplained,
     /// Only some of the block's rows are also in other blocks. Adding it to the catalog would count those twice, and deleting it would lose
     /// the rest.
@@ -66,7 +67,7 @@ pub(crate) enum GarbageReason {
     Unfinished,
     /// All rows of the block are also in other blocks.
     Duplicate,
-    /// The block contains deleted rows, and is not needed for its other rows.
+    /// The block contains rows that a user has deleted. Its remaining rows, if any, do not have to be recovered from it.
     Deleted,
 }
 
@@ -88,7 +89,7 @@ pub(crate) struct Audit {
     pub(crate) inventory: Inventory,
     /// Complete blocks that the catalog does not list, but should.
     pub(crate) adoptable: Vec<Arc<BlockMeta>>,
-    /// Blocks that the catalog lists but should not, because a block in `adoptable` or a delete request has replaced them.
+    /// Blocks that a repair removes from the catalog, because a block in `adoptable` replaces them or because they contain deleted rows.
     pub(crate) displaced: Vec<Ulid>,
     /// Rows of the blocks in `displaced` that are in no other block, and so would be lost.
     pub(crate) left_out: RowSet,
@@ -109,13 +110,15 @@ pub(crate) struct Audit {
     /// For each delete request, the positions in the write-ahead logs up to which it applies, as a log name and a segment number. Rows at
     /// or below such a position must not be replayed from the log.
     pub(crate) fences: Vec<(String, u64)>,
-    /// The name of a write-ahead log that has deleted rows which the catalog does not record as flushed. This proves that the catalog has
-    /// lost commits. An ingester would replay these rows and bring them back.
+    /// The name of a write-ahead log in which a delete request covers segments that the catalog does not record as flushed. Only flushed
+    /// rows are ever deleted, so the catalog must have lost commits. An ingester would replay these segments and bring the deleted rows
+    /// back.
     pub(super) uncovered_log: Option<String>,
 }
 
 impl Audit {
-    /// Classifies all blocks. `unusable` names blocks in the catalog that must be replaced although their files are complete.
+    /// Decides for each block whether to add, keep or delete it. `unusable` lists blocks of the catalog that the caller wants replaced by
+    /// other blocks, although none of their files is missing.
     pub(super) fn new(evidence: &AuditInput<'_>, unusable: &[Ulid]) -> Self {
         let AuditInput { state, inventory, found, erasures, trusts_live } = evidence;
         let mut audit = Self {
@@ -278,8 +281,8 @@ impl Audit {
         self.left_out.is_empty() && other.partly_held().any(is_adopted) && self.partly_held().all(was_known)
     }
 
-    /// Whether a repair would change the catalog. If so, no duplicate block may be deleted yet, because the other copy of its rows may not
-    /// be in the catalog until the repair.
+    /// Whether a repair would add blocks to the catalog or remove any. If so, do not delete duplicate blocks yet. The block that has the
+    /// same rows may be one that the repair has yet to add.
     pub(crate) fn changes_state(&self) -> bool {
         !self.adoptable.is_empty() || !self.displaced.is_empty()
     }

@@ -47,7 +47,7 @@ fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRa
     let own = RowSet::from_block(meta).without_blocks(live()).without(&evidence.erasures.emptied);
     let above: Vec<_> =
         own.ranges().filter(|range| range.to > state.last_flushed_segment(&range.log)).cloned().collect();
-    // A flush begins right after the watermark (the last log position in committed blocks). If this block begins later, a commit in between
-    // was lost, and this is not just a late flush.
+    // A flush begins right after the last log segment that the catalog records as flushed. If this block begins later, the commit for the
+    // segments in between was lost. The block is then a sign of damage, not an upload that came too late.
     if above.iter().any(|range| range.from > state.last_flushed_segment(&range.log)) { Vec::new() } else { above }
 }

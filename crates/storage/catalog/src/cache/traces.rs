@@ -11,8 +11,8 @@ use flamelake_model::TenantId;
 use crate::CatalogState;
 use crate::footprint::text_bytes;
 
-/// The fixed memory of the record of one evicted catalog, including the tenant's name and the entries of both maps. Its positions in
-/// write-ahead logs are counted separately.
+/// Estimated bytes of memory per remembered evicted catalog, including the tenant's name and the map entries that index the record. The
+/// record's positions in write-ahead logs are counted separately.
 const TRACE_BYTES: usize = 192;
 
 /// What is remembered of a catalog that was evicted from the cache: its version, and the last flushed segment of each write-ahead log.
