@@ -98,8 +98,9 @@ impl AdminService {
     /// Deletes all objects of the tenant, and returns their number.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
-        // Make sure that the name was not given to a new tenant in the meantime, whose objects must not be deleted. The request `Forget`
-        // fails in that case. If it succeeds after the listing, all listed objects belong to the erased tenant.
+        // The tenant's name may have been reused since the erasure began, and the new tenant's objects must not be deleted. Sending
+        // `Forget` to the cluster members fails if the name was reused. It is sent after the listing, so its success proves that all listed
+        // objects belong to the erased tenant.
         self.deps.directory.refresh().await?;
         self.require_of_members(MemberRequest::Forget(tenant.to_string())).await?;
         // Delete the blocks first. If the catalog went first, it would look lost, and a repair would rebuild it from the remaining blocks.

@@ -49,7 +49,8 @@ pub struct PrepareTargetTenantRequest<'a> {
     pub inherits_settings: bool,
     /// Whether the target starts as suspended, if this request creates it.
     pub is_suspended: bool,
-    /// The ids of the target tenant's delete requests that do not apply to the restored profiles.
+    /// The ids of the delete requests that the target tenant made before these profiles were first restored into it. These requests do not
+    /// apply to the restored profiles.
     pub earlier_deletes: BTreeSet<Ulid>,
     /// The text for the audit trail.
     pub action: String,
@@ -61,7 +62,8 @@ impl RestoreTargetDirectory {
     pub async fn open(bucket: &Bucket, clock: &SharedClock) -> Result<Self, StatusError> {
         let directory = TenantDirectory::without_server(bucket, clock)?;
         directory.refresh().await?;
-        // An interrupted restore may have just made the last change, so servers must get time to read that change too.
+        // Start from the time of the last stored change to the tenants and tokens. An interrupted restore may have made it moments ago, so
+        // this restore must also wait until servers have read it.
         let changed_at_ms = AtomicI64::new(directory.state.read().changed_at_ms);
         Ok(Self { directory, changed_at_ms })
     }

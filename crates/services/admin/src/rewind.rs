@@ -38,8 +38,9 @@ impl TenantDirectoryRollback<'_> {
             let record = if name == tenant.as_str() {
                 self.rewind_tenant(&tenant, now, &mut notes)
             } else {
-                // This record, such as `acme@0`, says that a tenant was erased and its name was reused. Leave it out if the restore undoes
-                // that erasure. Otherwise the restored tenant would be treated as a new, later tenant with the same name.
+                // A record with a key such as `acme@0` describes an erased tenant whose name was later reused. If the restore brings that
+                // tenant back, leave the record out. Otherwise the restored tenant would be mistaken for the newer tenant with the same
+                // name.
                 let is_undone = self.is_undone(&tenant)
                     && number >= self.then.tenant_settings(&tenant).count_earlier_tenants_with_same_name();
                 (!is_undone).then(|| now.clone())
@@ -63,8 +64,8 @@ impl TenantDirectoryRollback<'_> {
             }
             return Some(then.without_removal());
         }
-        // Keep the record of a tenant that was created after the snapshot. Otherwise a later restore of its profiles would use the default
-        // retention.
+        // If the tenant was created after the snapshot, keep its current settings. If its profiles are restored later, they then get the
+        // tenant's own retention instead of the default.
         let is_later = !self.then.has_tenant(tenant) && !self.tenants.contains(tenant);
         if is_later || now.life != then.life {
             if now.state < TenantState::Erasing {

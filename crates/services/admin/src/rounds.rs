@@ -99,7 +99,8 @@ impl AdminService {
         loop {
             pause = if self.note_readable() { POLL_INTERVAL } else { pause };
             self.sleep(pause).await;
-            // Even a single server polls, because a restore command can change the tenants and tokens from another process.
+            // Reload the tenants and tokens from the bucket. Even a single server must do so, because a restore command can change them
+            // from another process.
             self.record_outcome("directory", self.refresh().await);
             pause = (pause * 2).min(POLL_INTERVAL);
         }
@@ -138,7 +139,7 @@ impl AdminService {
         while self.deps.owns.is_some() {
             let mut pause = POLL_INTERVAL;
             for tenant in self.list_due_removals() {
-                // Wait longer after a failure, because each attempt makes all ingesters flush.
+                // If the erasure fails, wait longer before retrying it, because each attempt makes all ingesters flush.
                 if !self.record_outcome("removal", self.erase_tenant(&tenant).await) {
                     pause = SAVE_INTERVAL;
                 }
@@ -152,9 +153,9 @@ impl AdminService {
         let mut counted = BTreeSet::new();
         while self.deps.owns.is_some() {
             self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
-            // When a new day begins, delete the saved usage counters that are too old. Measure their age from the day of the previous
-            // check, not from today. After a long outage, the other compactors thus get one more day to add these counters to their
-            // tenants' usage.
+            // When a new day begins, delete the saved usage counters that are too old. Calculate their age as of the previous loop
+            // iteration (`before`), not as of today. After a long outage, this gives the other compactors one more day to copy the counters
+            // into their tenants' usage records.
             if let Some(before) = day.replace(self.first_open_day()).filter(|before| Some(*before) != day) {
                 counted.clear();
                 self.record_outcome("meters", self.delete_old_meters(before).await);
@@ -165,8 +166,9 @@ impl AdminService {
     }
 
     async fn visit_daily(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
-        // If the tenant's retention is set through the admin API, upgrade the format of its catalog. Older Flamelake releases would ignore
-        // that retention, and the new format makes them refuse the catalog. This is repeated daily because Flamelake 0.2.0 did not do it.
+        // Older Flamelake releases ignore a retention that is set through the admin API. If the tenant has such a retention, upgrade its
+        // catalog to a format that those releases refuse to open. Check this daily, because Flamelake 0.2.0 set retentions without
+        // upgrading the catalog.
         self.record_outcome(
             "directory",
             self.deps.catalog.upgrade_catalog_to_protect_retention(tenant).await.map_err(to_status),

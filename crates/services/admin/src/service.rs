@@ -32,13 +32,13 @@ pub struct AdminServiceDeps {
     pub ingesters: Arc<dyn IngestersForDeletes>,
     /// Sends requests to all processes of the cluster.
     pub members: Arc<dyn Broadcaster>,
-    /// The usage counters of this process's roles.
+    /// The usage counters of the components that run in this process.
     pub meters: Vec<Arc<UsageMeter>>,
     /// Returns whether this process's compactor is responsible for a tenant. `None` if the process has no compactor.
     pub owns: Option<TenantPredicate>,
     /// Drops a tenant from this process's ingester. Returns `false` if it still has rows that are not in blocks.
     pub forget_head: TenantPredicate,
-    /// How often a compactor looks for work.
+    /// The compactor's cleanup interval. It also determines how often the admin service looks for tenants to erase and for usage to count.
     pub cleanup_interval: Duration,
     /// Where metrics are registered.
     pub registry: Registry,

@@ -26,11 +26,11 @@ const REFUSED_MS: i64 = 5 * MINUTE_MS;
 /// How a request combines the given values with a tenant's existing record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PutMode {
-    /// Only the given values change, so two operators do not overwrite each other's changes.
+    /// Changes only the settings that the request contains, so that two operators do not overwrite each other's changes.
     Patch,
-    /// Only the given values change, and the tenant is created if it does not exist.
+    /// Creates the tenant if it does not exist. Settings that the request omits stay unchanged.
     Create,
-    /// The tenant is created if it does not exist, and values that are not given are reset.
+    /// Creates the tenant if it does not exist. Settings that the request omits are reset.
     Replace,
 }
 
@@ -58,7 +58,8 @@ impl AdminService {
         directory.state.read().check()?;
         let mut meters = meters?.remove(&today).unwrap_or_default().0;
         let mut names: BTreeSet<TenantId> = stored?.into_iter().collect();
-        // Only pushes count. A query for a misspelt name must not make it appear as a tenant.
+        // Add a tenant from the usage counters only if it has received pushes. Otherwise a query with a misspelt tenant name would make
+        // that name appear in the list.
         let pushing = meters
             .iter()
             .filter(|(_, services)| services.values().any(|work| work.profiles > 0 || !work.refused.is_empty()));
@@ -261,8 +262,8 @@ impl AdminService {
         self.change_tenant(by, if is_suspended { "suspend" } else { "resume" }, tenant, &edit).await
     }
 
-    /// Schedules the tenant's erasure for the end of the grace period, which starts now. A pending removal is rescheduled only if `grace`
-    /// gives a different period.
+    /// Schedules the tenant's erasure after a grace period that starts now. If a removal is already pending, it is rescheduled only if
+    /// `grace` is given and differs from its current grace period.
     pub(crate) async fn remove_tenant(
         &self,
         by: &str,

@@ -1,6 +1,7 @@
 //! The rules for creating and renewing tokens, and for finding a token by its name (docs/design/admin.md#tokens). This module does no I/O.
 //!
-//! For a customer, every rule looks only at the tokens of its own tenants. The exception is the hash, which must be unique.
+//! If the caller is a customer, who manages only certain tenants, the rules consider only the tokens of those tenants. The exception is a
+//! token's hash, which must be unique among all tokens.
 
 use flamelake_auth::TokensFileEntry;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError};
@@ -23,8 +24,8 @@ pub(crate) struct TokenCreation<'a> {
     pub(crate) name: &'a str,
     /// The record that is stored if the request creates a new token.
     pub(crate) token: TokenRecord,
-    /// Whether the caller supplied the hash of the token's secret. If not, an existing token with the same name, tenants and rights counts
-    /// as the same token.
+    /// Whether the caller supplied the hash of the token's secret. If not, the request is treated as a repeat if a token with the same
+    /// name, tenants and rights already exists.
     pub(crate) has_chosen_hash: bool,
     /// If true and the token already exists, the request does not change the token's expiry time.
     pub(crate) keeps_expiry: bool,

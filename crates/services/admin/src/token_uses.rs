@@ -34,7 +34,8 @@ impl AdminService {
         Ok(uses)
     }
 
-    /// Each process saves when it last saw each token. This merges the records that have not changed for a day into a single object.
+    /// Merges old records of token use into a single object. Each process saves its own record of when each token was last used. A record
+    /// is old once it has not changed for a day.
     pub(crate) async fn join_old_uses(&self) -> Result<(), StatusError> {
         let mut old = self.bucket.list(USES_FOLDER).await.map_err(to_status)?;
         old.retain(|entry| entry.last_modified_ms < self.now_ms() - DAY_MS);

@@ -108,12 +108,12 @@ impl AdminService {
             may_manage(own, tenants) && tenant.is_none_or(acts_for)
         };
         let with_use = |details: AccessTokenDetails, sha256: &str, author: TokenCreatorKind| {
-            // Earlier releases recorded the last use of a token under the token's name. Tokens of different tenants can share a name, so
-            // only operators may see these old records.
+            // Flamelake up to 0.3.0 recorded a token's last use under the token's name. Customers' tokens can share a name, so such a
+            // record could belong to another tenant. Use it only if the caller is an operator and the token was not created by a customer.
             let sees_names = own.0.is_none() && author != TokenCreatorKind::Customer;
             let by_name = uses.get(&details.name).filter(|_| sees_names);
             let last = uses.get(&to_fingerprint(sha256)).or(by_name);
-            // A use from before the token was created belongs to an older token.
+            // Ignore a recorded use from before this token was created. It belongs to an older token with the same name or hash.
             let created_at_ms = details.times.as_ref().map(|times| times.created_at_ms);
             let last = last.filter(|(at_ms, _)| Some(*at_ms) >= created_at_ms);
             let (last_used_at_ms, last_used_from) = last.cloned().unzip();

@@ -23,8 +23,8 @@ type Reader<'a> = EndianSlice<'a, RunTimeEndian>;
 /// Maximum number of addresses at which a function, inlined call or source line begins or ends, for one binary. Each takes eight bytes
 /// until they are sorted.
 const BOUNDARIES_MAX: usize = 32 << 20;
-/// The number of addresses for which memory is reserved at once from the request's budget. Each address counts as `ADDRESS_BYTES`. That
-/// amount includes the DWARF line rows that are cached while addresses are looked up.
+/// Memory is reserved from the request's budget in batches of this many addresses, at `ADDRESS_BYTES` per address. `ADDRESS_BYTES` includes
+/// an allowance for the DWARF line rows that are cached during lookups.
 const ADDRESSES_CHARGED: usize = 1 << 16;
 const ADDRESS_BYTES: u64 = 32;
 /// The number of lookups after which the `addr2line` context is recreated.

@@ -45,7 +45,7 @@ pub(crate) struct NameLayer {
     locations: Vec<Option<Location>>,
     /// The frames of the resolved locations.
     lines: Vec<FunctionAndLineNumber>,
-    /// The names that each location adds to a call path, outermost first.
+    /// The function names of all locations, concatenated. Each location has a consecutive range, outermost function first.
     path_names: Vec<u32>,
     /// For each mapping, whether a symbol table has resolved any of its addresses.
     named_mappings: Vec<bool>,
@@ -221,8 +221,8 @@ impl NameLayer {
         self.locations[at.location as usize] = Some(Location { path, has_function, ..self.get(at.location) });
     }
 
-    /// Returns the child of `parent` with this name, and creates it if it does not exist. Most nodes are stored directly after their
-    /// parent, so they are found without a hash lookup.
+    /// Returns the child of `parent` with this name, and creates it if it does not exist. Most nodes directly follow their parent in
+    /// `nodes`, so check that position before the hash map.
     fn child(&mut self, parent: u32, name: u32) -> u32 {
         let new = self.nodes.len() as u32;
         let child = match self.nodes.get(parent as usize + 1) {

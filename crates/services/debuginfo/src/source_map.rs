@@ -27,8 +27,8 @@ use crate::uses::UseOutcome;
 
 /// Maximum size of a source map file.
 const MAP_BYTES_MAX: usize = 128 << 20;
-/// The estimated memory for converting one byte of a source map. Each mapped position grows from a few bytes to 24 when decoded, but most
-/// of a file is plain text.
+/// The estimated bytes of memory that a conversion needs per byte of the source map file. A position takes a few bytes in the file and 24
+/// when decoded. The factor is still small, because most of a file is plain text.
 const MEMORY_PER_BYTE: usize = 4;
 /// Maximum length of a name or path. Longer ones are dropped, because a small map could repeat one very often and produce a huge table.
 const TEXT_BYTES_MAX: usize = 512;
@@ -54,8 +54,10 @@ fn without_mark(file: &[u8]) -> &[u8] {
     file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file)
 }
 
-/// Converts a source map to a symbol table. The original name of a JavaScript token is stored only at the token's first column. If it
-/// covered the following columns too, a lookup of a function's start could return the name of the preceding token.
+/// Converts a JavaScript source map to a symbol table, in which an address encodes a line and column of the generated script.
+///
+/// Each identifier's original name is stored only for the column at which the identifier starts. Otherwise, looking up a function's start
+/// column could return the name of the identifier before it.
 pub(crate) fn convert(file: &[u8]) -> Result<ConvertedSymbolTable, SymbolTableConversionError> {
     if file.len() > MAP_BYTES_MAX {
         return Err(SymbolTableConversionError::TooLarge {
@@ -120,7 +122,8 @@ impl SourceMaps for Symboliser {
         version: &str,
         frames: &[ScriptFrame],
     ) -> SourceMapLookup {
-        // Look up in a separate task, so that a slow table keeps loading into the cache after this push has timed out.
+        // Run the lookup in a separate task. If the push stops waiting for it, the task still finishes loading the source map into the
+        // cache for later pushes.
         let this = self.clone();
         let tenant = tenant.clone();
         let frames = frames.to_vec();
@@ -206,11 +209,12 @@ fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
     let start = to_address(line, column);
     let sampled =
         if frame.line == frame.start_line { start } else { to_address(frame.line.saturating_sub(1), u32::MAX - 1) };
-    // V8 counts columns in UTF-16 code units. An anonymous function has no name in the script.
+    // Calculate the length of the function's name in UTF-16 code units, in which V8 counts columns. A placeholder such as `(anonymous)`
+    // does not appear in the script, so its length is 0.
     let length = if frame.function.starts_with('(') { 0 } else { frame.function.encode_utf16().count() };
-    // The function's name is looked up at the column where it would begin, counted back from the function's start. For a short, minified
-    // name, also try columns that leave room for text such as `=function`. Do not try those for a long name, which V8 may have composed
-    // from several tokens: the lookup would find an unrelated token.
+    // The source map stores a function's original name at the column where its minified name begins. To find that column, subtract the
+    // name's length from the function's start column. For a short name, also allow for text in between, as in `a=function(`. Skip that for
+    // a long name: V8 may have composed it from several tokens, so the lookup would find an unrelated token.
     let is_possible = |gap: &str| length > 0 && (gap.is_empty() || length <= MINIFIED_LENGTH_MAX);
     let name_column = |gap: &str| column.checked_sub((length + gap.len()) as u32).filter(|_| is_possible(gap));
     [start, sampled]
@@ -221,7 +225,7 @@ fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
 /// The original source position that the symbol table gives for one address.
 #[derive(Clone)]
 struct Place {
-    /// The original name of the token that starts at this address. Empty if the address is inside a token.
+    /// The original name of the JavaScript identifier that starts at this address. Empty if the address is in the middle of a token.
     word: String,
     /// The declared name of the function that begins at this address, if any.
     declared: Option<String>,

@@ -32,8 +32,8 @@ pub struct SymboliserDeps {
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
-    /// The number that distinguishes each tenant from removed tenants with the same name. It is part of the cache keys, so that a new
-    /// tenant never sees a removed tenant's symbols.
+    /// Provides, for each tenant, a number that distinguishes it from removed tenants with the same name. The number is part of the cache
+    /// keys, so that a new tenant never sees a removed tenant's symbols.
     pub lives: TenantLives,
 }
 

@@ -49,7 +49,7 @@ impl DebugInfoUploads {
         tenant: &TenantId,
         request: v1::ShouldInitiateUploadRequest,
     ) -> Result<v1::ShouldInitiateUploadResponse, StatusError> {
-        let file = request.file.ok_or_else(|| StatusError::invalid_argument("the request has no `file` field"))?;
+        let file = request.file.ok_or_else(|| StatusError::invalid_argument("the ShouldInitiateUpload request has no `file` field: set it to the metadata of the file to upload"))?;
         let id = parse(&file.gnu_build_id)?;
         let texts = [&file.go_build_id, &file.otel_file_id, &file.name];
         if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX) {
@@ -83,7 +83,8 @@ impl DebugInfoUploads {
         Ok(v1::ShouldInitiateUploadResponse { should_initiate_upload: true, reason: String::new() })
     }
 
-    /// Whether the file is a changed source map, which must replace the stored table.
+    /// Whether `file` is a source map whose content differs from that of the stored symbol table, so that the upload must replace the
+    /// table.
     async fn replaces_table(&self, tenant: &TenantId, id: &BuildId, file: &FileMetadata) -> Result<bool, StatusError> {
         if !file.is_map_with_content_id() {
             return Ok(false);
@@ -214,7 +215,7 @@ impl DebugInfoUploads {
                 return Err(StatusError::from_error_with_code(&error));
             }
             Err(error) => {
-                // This file can never be converted. Delete it, so that the next upload starts from scratch.
+                // Retrying the conversion would fail again. Delete the uploaded file, so that the next upload starts from scratch.
                 self.store.drop_upload(tenant, id, listed).await?;
                 return Err(StatusError::from_error_with_code(&error));
             }

@@ -184,7 +184,7 @@ impl FindingsService {
             ..Release::default()
         };
         if !is_watched(&reader.limits, service) {
-            let reason = "The service is not watched for findings, because findings.enabled is false or findings.ignored-services excludes it.";
+            let reason = "The service is not checked for findings, because findings.enabled is false or findings.ignored-services excludes it.";
             return Ok(Some(release(ReleaseVerdict::NotJudged, reason)));
         }
         let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);

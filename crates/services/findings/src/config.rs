@@ -17,9 +17,10 @@ flamelake_config::section! {
         "findings.webhook-format" => pub webhook_format: String = String::new(),
         /// URL of the Prometheus that answers `findings.requests-query`, without `/api/v1`.
         "findings.prometheus-url" => pub prometheus_url: Secret = Secret::default(),
-        /// Bearer token for that Prometheus. Empty: no token.
+        /// Bearer token for the Prometheus at `findings.prometheus-url`. Empty: no token.
         "findings.prometheus-bearer-token" => pub prometheus_bearer_token: Secret = Secret::default(),
-        /// Value of the header `X-Scope-OrgID` for that Prometheus. `$tenant` is replaced by the watched tenant. Empty: no header.
+        /// Value of the header `X-Scope-OrgID` in requests to `findings.prometheus-url`. `$tenant` is replaced by the tenant that is being
+        /// checked. Empty: no header.
         "findings.prometheus-tenant" => pub prometheus_tenant: String = "$tenant".to_owned(),
         /// URL of the web UI, to which the webhook's messages and the Markdown of failed releases link. Empty: no link.
         "findings.link-url" => pub link_url: String = String::new(),

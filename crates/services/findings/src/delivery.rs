@@ -1,5 +1,6 @@
-//! Decides what is sent to a tenant's webhook after each periodic check. A chat receives each finding once. An Alertmanager receives all
-//! open findings every time, because it forgets them when it restarts. It is also notified when each one ends.
+//! Decides which findings are sent to a tenant's webhook after each periodic check. A chat such as Slack receives each finding once. An
+//! Alertmanager receives all open findings every time, because it forgets its alerts when it restarts. It is also notified when a finding
+//! is resolved.
 
 use flamelake_analysis::finding::{Finding, FindingState};
 use flamelake_model::{StatusError, TenantId};
@@ -108,7 +109,7 @@ impl FindingsService {
 /// Applies `change` to each stored finding that occurs in `post`. If a finding occurs several times, its first entry
 /// takes precedence.
 fn mark(document: &mut FindingsDocument, post: &[Finding], change: fn(&mut StoredFinding, &Finding)) {
-    // In reverse, so that the first entry of a finding is applied last.
+    // If a finding occurs several times in `post`, its first entry must win. Iterating in reverse applies that entry last.
     for sent in post.iter().rev() {
         document.find_mut(&sent.id).into_iter().for_each(|stored| change(stored, sent));
     }

@@ -16,8 +16,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::metrics::OpenCounts;
 
-/// The maximum numbers of entries in a document. Beyond them, the oldest entries are dropped, and resolved findings
-/// before the others.
+/// The maximum number of findings, releases and delete request ids that are stored per tenant. Above a limit, the oldest entries are
+/// dropped. Resolved findings are dropped before unresolved ones.
 const FINDINGS_MAX: usize = 2000;
 const RELEASES_MAX: usize = 2000;
 const ERASED_MAX: usize = 256;
@@ -72,7 +72,7 @@ pub(crate) struct StoredFinding {
 pub(crate) struct StoredRelease {
     /// The release without its `finding`, which is stored separately and added when the release is read.
     pub(crate) release: Release,
-    /// When the release should be judged again, unless its verdict is final.
+    /// When to check the release for regressions again, in Unix milliseconds. `None` if no further check is scheduled.
     pub(crate) next_ms: Option<i64>,
     /// The number of attempts to judge the release that failed because of a query error.
     pub(crate) failures: u32,
@@ -95,28 +95,29 @@ pub(crate) fn finding_id(kind: FindingKind, service: &str, subject: &str) -> Str
     let mut hash = Xxh3::new();
     for part in [kind.name(), service, subject] {
         hash.update(part.as_bytes());
-        // This byte does not occur in UTF-8, so different parts cannot give the same input.
+        // Separate the parts with a byte that never occurs in UTF-8, so that `("ab", "c")` and `("a", "bc")` hash differently.
         hash.update(&[0xff]);
     }
     format!("{:016x}", hash.digest())
 }
 
-/// Returns a hash of a service's name. Unlike the name, the hash may stay stored after a delete or after the retention
-/// period.
+/// Returns a hash of a service's name. It is stored instead of the name, because names must be removed when the service's profiles are
+/// deleted or expire.
 pub(crate) fn service_key(service: &str) -> String {
     finding_id(FindingKind::Leak, service, "")
 }
 
 impl StoredFinding {
-    /// Returns the timestamp from which the finding's retention period is counted. For a regression, that is the time at which it began. A
-    /// regression names the service's previous version, so it must expire together with its release. For other findings, it is the time at
-    /// which they were last seen.
+    /// Returns the timestamp from which the finding's retention period is counted: when it began for a regression, and otherwise when it
+    /// was last seen.
+    ///
+    /// A regression contains the name of the service's previous version, so it must expire at the same time as its release.
     fn age_ms(&self) -> i64 {
         if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
     }
 
-    /// Whether the finding must still be sent to the webhook. Findings in imported history that is older than a day are
-    /// not sent.
+    /// Whether the finding is open and has yet to be sent to the webhook. Advice is never sent. Neither is a finding that was found or last
+    /// seen more than a day ago, for example in imported profiles.
     pub(crate) fn needs_notification(&self, now_ms: i64) -> bool {
         let Finding { kind, state, found_ms, seen_ms, .. } = self.finding;
         !self.is_notified
@@ -132,8 +133,8 @@ impl StoredFinding {
         if new.finding.seen_ms < old.seen_ms {
             return;
         }
-        // Decide whether a resolved problem has come back as a new one, which is sent to the webhook again. That requires more than a day
-        // since it was resolved, and never applies to regressions.
+        // If a problem reappears more than a day after it was resolved, treat it as new, so that it is sent to the webhook again.
+        // Regressions are never treated as new in this way.
         let is_back = old.kind != FindingKind::Regression
             && old.state == FindingState::Resolved
             && old.resolved_ms.is_some_and(|at_ms| at_ms + DAY_MS < new.finding.seen_ms);
@@ -224,7 +225,8 @@ impl FindingsDocument {
         }
     }
 
-    /// Drops what is older than `oldest_ms` or beyond the limits. Returns whether anything was too old.
+    /// Drops the findings and releases that are older than `oldest_ms`, and those above the maximum number of entries. Returns whether any
+    /// entry was dropped because of its age.
     pub(crate) fn trim(&mut self, oldest_ms: i64) -> bool {
         let has_expired = self.oldest_ms().is_some_and(|own_ms| own_ms < oldest_ms);
         self.findings.retain(|stored| stored.age_ms() >= oldest_ms);
@@ -237,7 +239,8 @@ impl FindingsDocument {
         has_expired
     }
 
-    /// The time of the entry that retention removes first.
+    /// The oldest timestamp among the findings and releases, in Unix milliseconds. That entry is the first to expire. `None` if there are
+    /// no entries.
     pub(crate) fn oldest_ms(&self) -> Option<i64> {
         let releases = self.releases.iter().map(|stored| stored.release.since_ms);
         self.findings.iter().map(StoredFinding::age_ms).chain(releases).min()

@@ -1,4 +1,4 @@
-//! The routes of findings and releases. This module only parses parameters.
+//! The HTTP routes for findings and releases. The handlers only parse the parameters and call the findings service.
 
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};

@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
 use crate::reader::{ProfileReader, ProfiledFleet, ServiceInventory, select_service};
 
-/// How often the periodic checks look for outliers, for leaks and for known waste.
+/// The intervals between checks for outliers, for leaks, and for known patterns of wasteful code (advice).
 const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
 const LEAKS_EVERY_MS: i64 = 3 * HOUR_MS;
 pub(crate) const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
@@ -102,8 +102,8 @@ impl Inspection<'_> {
         }
     }
 
-    /// Stores `findings`, and resolves the service's other findings of the same kind, except those that were last seen
-    /// after `until_ms`.
+    /// Adds changes that store `findings` and resolve the service's other findings of this `kind`. A finding that was last seen after
+    /// `until_ms`, the end of the checked range, is not resolved.
     fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, changes: &mut Vec<DocumentChange>) {
         let is_gone = |old: &&Finding| old.seen_ms <= until_ms && findings.iter().all(|new| new.id != old.id);
         let gone = self.unresolved(kind).map(|stored| &stored.finding).filter(is_gone);

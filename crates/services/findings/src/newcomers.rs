@@ -18,8 +18,8 @@ const SERVICES_MAX: usize = 20;
 const TIME_MAX: Duration = Duration::from_secs(2);
 
 impl FindingsService {
-    /// Checks new services for known waste, within a time limit. Errors are only logged, so that the stored findings
-    /// can still be listed.
+    /// Checks services that are new to the tenant for known patterns of wasteful code, within a time limit. Errors are only logged, so that
+    /// the caller can still list the stored findings.
     pub(crate) async fn advise_new_services(&self, tenant: &TenantId, only: Option<&str>) {
         tokio::select! {
             result = Box::pin(self.advise(tenant, only)) => result.unwrap_or_else(|error| debug!(%tenant, %error, "cannot check new services for known waste")),

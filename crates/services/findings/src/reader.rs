@@ -155,8 +155,8 @@ impl ProfileReader {
         Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
     }
 
-    /// Reads the processes that have profiles of `subject`. If several profile types measure it, the type with the
-    /// newest profiles is used, because a service can switch agents.
+    /// Reads the profile values of each process for one resource (`subject`), such as CPU. Several profile types can measure the same
+    /// resource, for example after a service has switched agents. In that case, the type with the newest profiles is used.
     pub(crate) async fn read_subject(
         &self,
         selector: &Selector,

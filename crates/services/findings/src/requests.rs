@@ -14,7 +14,8 @@ use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
 use crate::webhook::{Webhook, parse_url};
 
-/// Maximum size of a response. It fits about 150 series of one week, and a service needs one series per environment.
+/// Maximum size of a Prometheus response. That is enough for about 150 series that each cover one week. A service needs only one series per
+/// environment.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 /// The Prometheus server that is queried for request counts.
@@ -110,7 +111,8 @@ fn fill_in(query: &str, service: &str) -> String {
 fn to_series(series: &Value) -> RequestRateSeries {
     let labels = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE)
         .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
-    // A point's rate covers the time before its timestamp, so it belongs to the ten-minute interval that ends there.
+    // Convert a Prometheus sample to the index of its ten-minute interval and its rate. A rate covers the time before its timestamp, so the
+    // sample belongs to the interval that ends at that timestamp.
     let to_cell = |point: &Value| {
         Some(((point[0].as_f64()? * 1000.0) as i64 / USAGE_INTERVAL_MS - 1, point[1].as_str()?.parse().ok()?))
     };

@@ -23,8 +23,8 @@ use crate::requests::Prometheus;
 use crate::store::FindingStore;
 use crate::webhook::Webhook;
 
-/// Returns whether this process is currently responsible for a tenant. If two processes both are, work is duplicated, but no chat message
-/// is sent twice.
+/// A callback that returns whether this process should check a tenant for findings. If it returns `true` in two processes at once, both do
+/// the work, but no chat message is sent twice.
 pub type TenantOwnershipCheck = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 
 /// The dependencies of [`FindingsService`].

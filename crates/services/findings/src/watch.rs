@@ -43,7 +43,8 @@ struct TenantWatchState {
     unwatched_ms: i64,
     /// When a check last found that the tenant has no new profiles.
     silent_ms: i64,
-    /// When the tenant's stored findings were last read. The remaining fields describe what was read then.
+    /// When the tenant's stored findings were last read from the bucket. `has_work`, `has_open` and `oldest_ms` summarise the findings as
+    /// of that time.
     loaded_ms: Option<i64>,
     /// Whether a release awaits its verdict, or a finding must be posted to the webhook.
     has_work: bool,
@@ -78,8 +79,8 @@ impl FindingsService {
     pub(crate) async fn visit_owned_tenants(&self, agenda: &mut WatchState) -> Result<(), StatusError> {
         let limits = &self.deps.limits;
         let now_ms = self.now_ms();
-        // List the tenants that have findings again after an hour. Use the absolute difference, so that a clock that has jumped back also
-        // triggers a new listing.
+        // Refresh the cached list of tenants with findings once per hour. Use the absolute time difference, so that a large backward jump
+        // of the clock also triggers a refresh.
         if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
             agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);
@@ -125,8 +126,8 @@ impl FindingsService {
         let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
         let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
         if is_stale || notes.oldest_ms.is_some_and(|at_ms| at_ms < oldest_ms(now_ms, limits.retention_period)) {
-            // Store an empty list of changes, because storing also removes expired findings. Nothing is written unless an entry has expired
-            // or been resolved.
+            // Resolve findings that have not been seen for a long time, and drop expired entries. `commit` drops them even with an empty
+            // list of changes, and writes nothing if the document is unchanged.
             let known = self.store.load(tenant).await?;
             let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
             self.note(tenant, notes, &document);

@@ -31,7 +31,7 @@ pub(crate) enum WebhookFormat {
     Alertmanager,
 }
 
-/// Why findings may not have arrived.
+/// How posting findings to a webhook failed, which determines whether the receiver may have got them anyway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum DeliveryFailure {
     /// The outcome is unknown, as after a timeout. The receiver may have accepted the findings.

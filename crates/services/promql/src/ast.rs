@@ -81,7 +81,7 @@ pub(crate) struct VectorSelector {
     pub(crate) id: usize,
     /// The metric name, if it is written before the braces.
     pub(crate) name: Option<String>,
-    /// All matchers, including one for `name`.
+    /// All label matchers. If the selector has a metric name, they include a matcher for that name.
     pub(crate) matchers: Vec<Matcher>,
     pub(crate) shift: TimeModifiers,
 }
@@ -229,7 +229,7 @@ pub(crate) struct GroupModifier {
     pub(crate) include: Vec<String>,
 }
 
-/// The side on which several elements may match one element of the other side.
+/// The "many" side of a many-to-one match between two vectors: `Left` for `group_left`, and `Right` for `group_right`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Left,

@@ -70,8 +70,9 @@ impl BlockCounter<'_> {
         let mut counts = BTreeMap::<String, u64>::new();
         let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
-        // A block's shard is the subset of the tenant's services that it holds. Two blocks can contain the same profile only if their
-        // shards overlap. So form groups of blocks: each block goes under the largest shard in use that contains the block's shard.
+        // Group the blocks that can contain duplicates of the same profile. A block's shard is the subset of the tenant's services that it
+        // holds, so only blocks with overlapping shards can share a profile. Each block is grouped under the widest shard among `blocks`
+        // that contains its own.
         for block in blocks {
             let largest = blocks
                 .iter()

@@ -60,8 +60,8 @@ impl BlockCounter<'_> {
 }
 
 impl PendingRemoval {
-    /// Records which of a day's `blocks` are about to be removed, for the next usage count. `leaving` has the ids of all blocks that are
-    /// about to be removed. Returns `None` if the day has none of them.
+    /// Creates the record of an upcoming removal for one day. `blocks` are the day's blocks, and `leaving` has the ids of the blocks about
+    /// to be removed, from any day. Returns `None` if no block is in both.
     pub(super) fn from_blocks(leaving: &BTreeSet<Ulid>, blocks: &[&BlockMeta]) -> Option<Self> {
         let live = BTreeSet::from_iter(blocks.iter().map(|block| block.ulid).filter(|block| leaving.contains(block)));
         let mut log_ends = BTreeMap::<String, u64>::new();
@@ -72,8 +72,9 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that were removed since the last usage count, but only if new profiles have arrived too. In that case
-    /// the day's total hides the new profiles: 10 removed and 3 new ones look like 7 removed ones.
+    /// Returns the blocks that were removed since usage was last counted, or an empty list if no new profiles have arrived since then. The
+    /// caller counts these blocks to separate additions from removals. Without them, 10 removed and 3 new profiles would look like 7
+    /// removed ones.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {
         let mut ranges = live.iter().flat_map(|block| &block.log_ranges);
         let has_new_profiles = ranges.any(|range| self.log_ends.get(&range.log).is_none_or(|end| range.to > *end));

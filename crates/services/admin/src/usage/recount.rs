@@ -114,8 +114,8 @@ impl AdminService {
         let life = &self.deps.directory.life_of(tenant);
         for month in months {
             let update = |before: Statement| async move {
-                // Read the catalog only after the stored usage of the month has been read. This count then never uses an older catalog
-                // version than the count that stored that usage.
+                // Read the catalog after the month's usage record, not before. Otherwise this run could overwrite the record with counts
+                // from an older catalog version than the record is based on.
                 let state = self.deps.catalog.load_without_loss_check(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
                     let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
@@ -166,8 +166,9 @@ impl AdminService {
 }
 
 impl Occasion<'_> {
-    /// Returns the ids of the blocks that are still waiting to be removed after this usage count. It starts from `before`, which the
-    /// previous count recorded. A count before a removal adds that removal's blocks, and a count after it drops them.
+    /// Returns the ids of the blocks whose removal is still pending once usage has been counted on this occasion. `before` has the blocks
+    /// that were pending until now. `BeforeRemoval` adds its blocks to them, `AfterRemoval` takes its blocks out, and `Routine` changes
+    /// nothing.
     fn list_leaving(self, before: Option<PendingRemoval>) -> BTreeSet<Ulid> {
         let mut leaving = before.unwrap_or_default().blocks;
         match self {

@@ -86,11 +86,11 @@ impl RestoredProfilesRecorder {
 }
 
 impl DayUsage {
-    /// Brings the day's profile counts up to date before a restore, so that the next usage count sees the restored profiles as an increase.
-    /// `stored` has the current number of profiles per service.
+    /// Updates the day's profile counts before a restore adds profiles. The next time that usage is counted, the increase can then be
+    /// attributed to the restore. `stored` is the number of profiles per service that are in blocks now.
     fn prepare_for_restore(&mut self, stored: &BTreeMap<String, u64>) {
-        // The stored usage shortens long service names. If there are too many services, it also combines the surplus ones into one entry.
-        // Apply the new counts to a copy first, so that they end up under the same names as the stored counts.
+        // The keys of `self.services` can differ from the names in `stored`: long names are shortened, and services above the limit share
+        // one entry. `set_stored` applies these rules, so run it on a copy to get the new counts under matching keys.
         let mut counted = self.clone();
         counted.set_stored(stored.clone());
         for (name, service) in &mut self.services {
@@ -101,9 +101,11 @@ impl DayUsage {
                 service.removed_profiles += service.stored_profiles - now;
                 service.stored_profiles = now;
             }
-            // Add only the profiles that an earlier restore has brought back. Newly pushed profiles are added by the next full usage count.
+            // Of any increase since usage was last counted, record only the profiles that an earlier restore was expected to add. The rest
+            // were pushed, and are recorded when the day is next counted.
             service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
-            // If an earlier restore recorded more profiles than it added, it was interrupted. Stop expecting the rest.
+            // Any profiles that are still expected now belong to an earlier restore that was interrupted. Reset their number, because that
+            // restore will not add them.
             service.restoring_profiles = 0;
         }
         self.digest = 0;

@@ -119,7 +119,8 @@ pub(super) struct ServiceUsage {
     /// The number of stored or removed profiles that came from a backup. These profiles are not billed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restored_profiles: u64,
-    /// The number of profiles that a restore has said it will add, but that no usage count has found in blocks yet.
+    /// The number of profiles that a restore is expected to add. The restore sets it in advance, and it decreases as these profiles are
+    /// counted in blocks.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restoring_profiles: u64,
     pub(super) stored_bytes: u64,
@@ -128,8 +129,8 @@ pub(super) struct ServiceUsage {
 }
 
 impl ServiceUsage {
-    /// Counts up to `gained` newly found profiles as restored from a backup. The limit is the number of profiles that a restore has
-    /// announced and that are still expected. Returns how many were counted as restored.
+    /// Of `gained` newly counted profiles, marks as many as restored from a backup as a restore is still expected to add. For example, if
+    /// 10 profiles are new and 7 are expected, 7 are marked. Returns the number that was marked.
     pub(super) fn note_restored(&mut self, gained: u64) -> u64 {
         let arrived = self.restoring_profiles.min(gained);
         self.restoring_profiles -= arrived;

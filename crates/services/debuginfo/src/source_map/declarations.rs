@@ -32,7 +32,8 @@ impl SourceText {
     pub(super) fn find_declaration(&self, line: u32, column: u32) -> Option<Declaration<'_>> {
         let text = &self.text[*self.line_starts.get(line as usize)? as usize..];
         let (before, rest) = text[..text.floor_char_boundary(WIDTH_MAX)].split_at_checked(column as usize)?;
-        // Columns count UTF-16 code units, which equal bytes only for ASCII.
+        // `column` counts UTF-16 code units, but was used as a byte offset. That is correct only if the text before it is ASCII and on the
+        // same line.
         if !before.is_ascii() || before.contains('\n') {
             return None;
         }

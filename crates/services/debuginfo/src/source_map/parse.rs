@@ -120,7 +120,8 @@ impl SourceMap {
         if let Some(list) = raw.sources_content {
             self.add_texts(first_source, list);
         }
-        // A segment has up to five numbers, each relative to its previous value: column, source file, source line, source column and name.
+        // A segment of `mappings` has up to five numbers: generated column, source file, source line, source column and name. Each is a
+        // delta to the previous value of the same field, so keep running sums.
         let mut sums = [0_i64; 5];
         for (line, segments) in (0..).zip(mappings.split(';')) {
             sums[0] = 0;

@@ -11,7 +11,7 @@ use super::{Inspection, to_change, to_scope};
 use crate::document::{DocumentChange, service_key};
 use crate::reader::{ProfiledFleet, run_blocking};
 
-/// A service gets at most this many new findings per profile type and check.
+/// Maximum number of new leak findings that one check of a service reports for each profile type.
 const LEAKS_MAX: usize = 3;
 
 impl Inspection<'_> {
@@ -69,8 +69,8 @@ impl Inspection<'_> {
             .collect()
     }
 
-    /// Checks for functions whose memory or goroutines keep growing. Returns which leaks could have been detected with
-    /// the profiles.
+    /// Checks for functions whose memory or goroutine count keeps growing. Returns which kinds of leaks there were enough profiles to
+    /// detect.
     async fn find_rising(
         &self,
         profiled: &ProfiledFleet,

@@ -51,7 +51,8 @@ impl Inspection<'_> {
             };
             match release.environments.iter().find(|it| it.name == *name) {
                 Some(here) => is_again(here.verdict, here.since_ms),
-                // Flamelake 0.1.3 stored one verdict for all environments.
+                // The release has no verdict for this environment, so check it. The exception is a release with no verdicts per environment
+                // at all, as stored by Flamelake 0.1.3: its overall verdict decides.
                 None => !release.environments.is_empty() || is_again(release.verdict, release.since_ms),
             }
         };
@@ -76,8 +77,8 @@ impl Inspection<'_> {
             .fold(self.span.from_ms, i64::min)
     }
 
-    /// Turns the results for each checked version and environment into changes to the stored releases. If the queries ended with a
-    /// `failure`, versions without a result are checked again later.
+    /// Converts the regression results in `due` into changes to the stored releases. `failure` is the query error that interrupted the
+    /// check, if any. In that case, a release in which no regression was found is checked again later, up to a limit of attempts.
     pub(super) fn give_verdicts(&self, due: &DueRollouts, failure: Option<&StatusError>) -> Vec<DocumentChange> {
         let mut releases: BTreeMap<&str, StoredRelease> = BTreeMap::new();
         for ((version, name), judged) in due {
