@@ -147,8 +147,8 @@ impl BucketedTimeRange {
     /// 11:00. It can, however, if the partition has no profiles before 10:30.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
         let (first_ms, last_ms) = time_range_ms(partition);
-        // If the query returns one value per multiple of `step_ms`, no precomputed sum is split between two values. Only the two ends of
-        // the query's range can then cut through a sum.
+        // If the time per result value is a multiple of `step_ms`, no precomputed sum is split between two values. Only the two ends of the
+        // query's range can then cut through a sum.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
         let edges = cells
             .intervals_overlapping_partition(partition)

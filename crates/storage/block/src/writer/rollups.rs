@@ -39,8 +39,8 @@ pub(super) struct Rows {
 #[derive(Default)]
 struct PeriodSums {
     step_s: u32,
-    /// How many shorter intervals have been added to these sums. For an hour, this is the number of its 5-minute intervals that have been
-    /// added.
+    /// How many shorter intervals with profiles have been added to these sums. For an hour, this counts its 5-minute intervals that have
+    /// profiles.
     parts: u32,
     /// The index of the summed time interval, counted from the Unix epoch. It is the interval's start time divided by its length.
     number: i64,

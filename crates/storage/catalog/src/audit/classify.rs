@@ -89,7 +89,7 @@ pub(crate) struct Audit {
     pub(crate) inventory: Inventory,
     /// Complete blocks that the catalog does not list, but should.
     pub(crate) adoptable: Vec<Arc<BlockMeta>>,
-    /// Blocks that a repair removes from the catalog, because a block in `adoptable` replaces them or because they contain deleted rows.
+    /// Blocks that a repair removes from the catalog, because other blocks replace them or because they contain deleted rows.
     pub(crate) displaced: Vec<Ulid>,
     /// Rows of the blocks in `displaced` that are in no other block, and so would be lost.
     pub(crate) left_out: RowSet,
@@ -110,9 +110,8 @@ pub(crate) struct Audit {
     /// For each delete request, the positions in the write-ahead logs up to which it applies, as a log name and a segment number. Rows at
     /// or below such a position must not be replayed from the log.
     pub(crate) fences: Vec<(String, u64)>,
-    /// The name of a write-ahead log in which a delete request covers segments that the catalog does not record as flushed. Only flushed
-    /// rows are ever deleted, so the catalog must have lost commits. An ingester would replay these segments and bring the deleted rows
-    /// back.
+    /// The name of a write-ahead log whose segments were in a block that a delete request emptied, although the catalog does not record
+    /// them as flushed. The catalog must then have lost commits. An ingester would replay these segments and bring the deleted rows back.
     pub(super) uncovered_log: Option<String>,
 }
 
