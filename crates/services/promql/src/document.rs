@@ -81,7 +81,7 @@ pub(crate) enum QueryResult {
 }
 
 impl QueryResult {
-    /// Writes at most `limit` series.
+    /// Formats the result as the `data` object of a Prometheus response, with at most `limit` series.
     pub(crate) fn document(&self, limit: usize) -> PrometheusResponseData {
         let mut data = String::new();
         // Writing to a string cannot fail.

@@ -148,7 +148,8 @@ impl Evaluator<'_> {
         self.map_with_step(vector, |_, value| Some(change(value)))
     }
 
-    /// Like `map`, but `change` also gets the index of the step, and may drop the value.
+    /// Applies `change` to every value of the vector, and drops the metric names. `change` gets the index of the evaluation time and the
+    /// value. If it returns `None`, the value is removed.
     pub(crate) fn map_with_step(
         &self,
         vector: Vector,

@@ -32,12 +32,13 @@ pub(crate) enum OverTime {
 }
 
 impl OverTime {
-    /// Whether the result stays the same if samples are first summed into buckets of time.
+    /// Whether the function gives the same result if the samples are first added up per time bucket, such as per minute.
     pub(crate) fn allows_bucket_sums(self) -> bool {
         matches!(self, Self::Sum | Self::Increase | Self::Rate | Self::Present)
     }
 
-    /// Whether summing series before the function gives the same result as summing them afterwards.
+    /// Whether the function commutes with a sum over series, as `rate` does: the rate of `a + b` equals the rate of `a` plus the rate of
+    /// `b`.
     pub(crate) fn is_linear(self) -> bool {
         matches!(self, Self::Sum | Self::Increase | Self::Rate)
     }
@@ -115,7 +116,7 @@ impl Windows {
         self.series.iter().map(within).filter(|series| !series.points.is_empty()).collect()
     }
 
-    /// The end of the window of the step with this index.
+    /// Returns the end of the time window for the evaluation time with the index `step`, in Unix milliseconds.
     pub(crate) fn end(&self, step: usize) -> i64 {
         if self.ends.count == 1 { self.ends.start } else { self.ends.at(step) }
     }

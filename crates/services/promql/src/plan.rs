@@ -26,10 +26,11 @@ const SUBQUERY_STEP_MS: i64 = 60_000;
 /// Maximum number of steps in a subquery.
 const SUBQUERY_STEPS_MAX: i64 = 110_000;
 /// The minimum number of time buckets that a selector should read when the storage sums its samples per bucket. The storage always reads
-/// and discards one extra bucket at the start. That wastes half of the read with 1 bucket, but only a ninth with 8.
+/// and discards one extra bucket at the start, so wide buckets waste work. If the query needs 1 bucket, half of the read is wasted; if it
+/// needs 8, only a ninth.
 const BUCKETS_MIN: i64 = 8;
-/// The maximum number of parts into which a time bucket of summed samples is divided, so that a selector reads at least [`BUCKETS_MIN`]
-/// buckets.
+/// Limits how much the time buckets of summed samples are narrowed. If a selector would read fewer than [`BUCKETS_MIN`] buckets, each
+/// bucket is split into at most this many equal parts.
 const BUCKET_PARTS_MAX: i64 = 16;
 
 /// The read plan of a query: the times, windows and labels that each selector and subquery needs.
@@ -61,13 +62,14 @@ pub(crate) struct SelectorPlan {
 /// series can determine this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueKind {
-    /// Each value belongs to its own span of time, and values add up.
+    /// Each value was consumed during its own span of time, like the CPU time in a 10-second profile. Successive values can be added up.
     Amount,
-    /// Each value is a level at one moment.
+    /// Each value is a measurement at one moment, like the memory in use. It behaves like a Prometheus gauge.
     State,
 }
 
-/// Records that a PromQL function accepts only amounts or only states. The storage rejects, omits or warns about series of the other kind.
+/// The kind of value that a PromQL function requires. For example, `rate` needs amounts, such as CPU time, and `delta` needs states, such
+/// as memory in use. The storage rejects, omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValueKindRequirement {
     /// The name of the function.
@@ -80,7 +82,8 @@ pub struct ValueKindRequirement {
 /// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SelectorSampleUsage {
-    /// Set if the samples are passed to a function that accepts only amounts or only states.
+    /// Set if the samples are passed to a function that accepts only one kind of value. The kinds are amounts, such as CPU time, and
+    /// states, such as memory in use.
     pub demand: Option<ValueKindRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
@@ -89,14 +92,15 @@ pub struct SelectorSampleUsage {
 }
 
 impl SelectorSampleUsage {
-    /// Returns how the samples of the selectors in the arguments of `call` are used.
+    /// Returns the usage of the selectors inside the arguments of `call`, given that `self` is the usage at the call itself. For example,
+    /// in `rate(x[5m])` the values of `x` must be amounts that add up.
     fn within(self, call: &Call) -> Self {
         let own = |value_kind| Some(ValueKindRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
-            // These functions keep the kind of their values, amount or state. So if an enclosing function requires one kind, their argument
-            // must have that kind too.
+            // These functions return amounts (such as CPU time) for amounts, and states (such as memory in use) for states. So if an
+            // enclosing function requires one of the two kinds, the requirement also applies to their argument.
             Body::Math(_)
             | Body::Clamp
             | Body::ClampMax
@@ -196,7 +200,8 @@ impl Planner {
             },
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, steps, usage),
             Expr::Binary(binary) => {
-                // An operation on two vectors can change what the values mean. For example, the ratio of two amounts is not an amount.
+                // If an enclosing function requires amounts or states, pass that requirement on to the operands only if one of them is a
+                // scalar. An operation on two vectors can change the kind of value: the ratio of two amounts is not an amount.
                 let has_scalar = binary.left.kind() == Kind::Scalar || binary.right.kind() == Kind::Scalar;
                 self.walk(&binary.left, steps, usage.demanding_if(has_scalar))?;
                 self.walk(&binary.right, steps, usage.demanding_if(has_scalar))
@@ -291,7 +296,8 @@ impl Planner {
     }
 }
 
-/// Returns the selector and range of a call such as `rate(x[5m])`, if `is_kind` accepts the called function.
+/// If `call` applies a function to a range selector, as in `rate(x[5m])`, returns the selector and the range in milliseconds. Returns
+/// `None` for any other call, or if the predicate `is_kind` is false for the function.
 fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSelector, i64)> {
     match (call.function.body, call.arguments.first()?.without_parens()) {
         (Body::OverTime(what), Expr::Range(selector, range_ms)) if is_kind(what) => Some((selector, *range_ms)),
@@ -299,8 +305,9 @@ fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSele
     }
 }
 
-/// Returns the width of the time buckets into which samples can be summed, so that every window consists of whole buckets. It is the
-/// largest such width, unless that gives fewer than [`BUCKETS_MIN`] buckets.
+/// Returns the width in milliseconds of the time buckets into which a selector's samples are summed. Every window of `range_ms` must
+/// consist of whole buckets, so a step of 2 minutes and `x[5m]` allow buckets of 1 minute. If that gives fewer than [`BUCKETS_MIN`]
+/// buckets, the width is reduced where possible.
 fn bucket_ms(times: EvaluationTimes, range_ms: i64) -> i64 {
     let width = if times.count == 1 { range_ms } else { common_divisor([times.step, range_ms]) };
     let buckets = (times.last_ms() - times.start + range_ms) / width;

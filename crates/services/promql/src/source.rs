@@ -13,7 +13,7 @@ use crate::values::{EvaluationTimes, RangeSeries, check_sample_limit};
 pub struct SampleLoadRequest {
     /// Selects the series. The metric name is the label `__name__`.
     pub matchers: Vec<Matcher>,
-    /// Labels to keep. Series that become equal are merged by adding up their samples.
+    /// The labels that the returned series must keep. Series that differ only in other labels may be merged by adding up their samples.
     pub labels: LabelsToKeep,
     /// Start in Unix milliseconds, exclusive.
     pub after: i64,

@@ -12,7 +12,7 @@ const NEAR_EDGE: f64 = 1.1;
 /// A function that needs at least two samples in its window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trend {
-    /// The change from the first to the last sample, extrapolated to the window.
+    /// The change from the first to the last sample, extrapolated to the edges of the time window, as in `delta`.
     Delta,
     /// The change between the last two samples.
     LastDelta,

@@ -102,7 +102,7 @@ pub struct RangeSeries {
 /// Which points of a [`RangeSeries`] belong to a time window, such as the 5 minutes of `x[5m]`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum PointsInTimeWindowRule {
-    /// A window has the points in `(end - range, end]`.
+    /// The points are ordinary samples. A time window contains those after its start, up to and including its end.
     #[default]
     Samples,
     /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistenceTimes`] says in which time windows the series
@@ -113,15 +113,18 @@ pub enum PointsInTimeWindowRule {
     WindowAmounts,
 }
 
-/// Says in which time windows a series exists, after the storage has filled its gaps with zeros. The answer for a window depends only on
-/// the samples in that window. Instant and range queries therefore give the same result.
+/// The timestamps that decide whether a series appears in the result of a time window. They are needed when the storage has filled the gaps
+/// of the series with zeros, because the zeros alone must not make it appear.
+///
+/// The decision depends only on the timestamps inside the window, so instant and range queries give the same result.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SeriesExistenceTimes {
     /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
     /// of these times.
     pub observed: Arc<[i64]>,
-    /// If set, the series also exists in every time window that contains none of these sorted timestamps. This lets a series of zeros
-    /// appear only while its process has no other samples.
+    /// If set, the series also exists in every time window that contains none of these sorted timestamps. The storage sets it to the times
+    /// of a process's matching samples, for one default series of that process. A process whose profiles have no matching samples then
+    /// shows 0 instead of disappearing.
     pub unless: Option<Arc<[i64]>>,
 }
 
@@ -142,7 +145,8 @@ impl Vector {
         Ok(Self { _charge: budget.charge(values)?, series })
     }
 
-    /// Like `new`, but drops the metric names. Series that become identical are merged, and must not have values at the same step.
+    /// Builds a vector from the series without their metric names. Series that differed only in name are merged, which fails if two of them
+    /// have a value at the same evaluation time.
     pub(crate) fn without_names(series: Vec<Series>, budget: &Budget) -> Result<Self, StatusError> {
         let first = series.first().map(|series| series.name.clone());
         let one_name = series.iter().all(|series| Some(&series.name) == first.as_ref());

@@ -50,7 +50,7 @@ pub trait RecordingRuleOwnership: fmt::Debug + Send + Sync {
     fn owns(&self, tenant: &TenantId) -> bool;
 }
 
-/// The [`RecordingRuleOwnership`] of a server that runs alone. It evaluates the recording rules of all tenants.
+/// The [`RecordingRuleOwnership`] for a server that is not part of a cluster. Such a server evaluates the recording rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OwnsAllRecordingRules;
 
@@ -67,7 +67,7 @@ pub struct RecordingRulesDeps {
     pub querier: Arc<dyn TimeWindowTotalsReader>,
     /// The bucket that stores the recording rules and their results.
     pub bucket: Bucket,
-    /// Provides each tenant's maximum number of rules and its provisioned rules.
+    /// Provides each tenant's maximum number of recording rules, and the rules that the configuration defines for that tenant.
     pub limits: Arc<dyn LimitsSource>,
     /// Decides which tenants this process evaluates.
     pub ownership: Arc<dyn RecordingRuleOwnership>,
@@ -93,7 +93,7 @@ pub enum RulesConfigError {
         url: String,
     },
     /// A header name or value is invalid.
-    #[error("the value of {key} is not valid in an HTTP header")]
+    #[error("the value of {key} is not valid in an HTTP header: check it for control characters and invalid header names")]
     Header {
         /// The configuration key that sets the header.
         key: &'static str,

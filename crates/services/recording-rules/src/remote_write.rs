@@ -44,7 +44,8 @@ pub(crate) enum WriteError {
 /// The special NaN that marks the end of a series (<https://prometheus.io/docs/specs/prw/remote_write_spec/#stale-markers>).
 const STALE_MARKER: u64 = 0x7ff0_0000_0000_0002;
 
-/// An encoded request with samples of one rule, or with stale markers.
+/// An encoded remote write request. It holds either samples of one recording rule, or stale markers, which tell Prometheus that series have
+/// ended.
 #[derive(Debug)]
 pub(crate) struct EncodedRequest<'a> {
     /// The id of the rule; `None` for stale markers.

@@ -60,7 +60,8 @@ pub(crate) struct Ruler {
     schedule: Schedule,
     interval: Duration,
     turns: Semaphore,
-    /// For each tenant, the end of the oldest time window whose results have not been sent, in Unix milliseconds. It may be in the future.
+    /// For each tenant, the end of the oldest time window whose results have not been sent, in Unix milliseconds. It may be in the future
+    /// if the tenant is waiting for its next window. The metric for the evaluation lag is computed from it.
     unsent: Mutex<HashMap<TenantId, i64>>,
 }
 
@@ -88,8 +89,8 @@ impl DeliveredWindow {
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
     }
 
-    /// Whether `ids` has the same rules from the configuration as the newest stored time window. Rules that were created through the API
-    /// are ignored on both sides.
+    /// Whether `ids` and the newest stored time window list the same configured rules. Only rules that the configuration defines are
+    /// compared, not those created through the API.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
         let stored = self.rules.iter().map(String::as_str).filter(|id| is_configured_rule_id(id));
         ids.filter(|id| is_configured_rule_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
@@ -105,7 +106,8 @@ struct Progress {
     /// When this process first saw each rule from the configuration, in Unix milliseconds.
     first_seen: HashMap<String, i64>,
     known_rules: Option<CachedRules>,
-    /// Set if the newest time window had no results, so that further empty windows can be skipped cheaply.
+    /// Set while the tenant seems to have no profiles, because its newest time window had no results. Later windows then get a cheap check
+    /// for profiles instead of a full evaluation.
     silence: Option<Silence>,
 }
 
@@ -262,8 +264,9 @@ impl Ruler {
                 .await?
                 .end_missing_series(&delivered.open_series)
         };
-        // A time window without results is normally not stored. Store it anyway if the configuration has gained or lost a recording rule.
-        // After a restart, a rule from the configuration catches up on missed windows only if the newest stored window lists it.
+        // A time window without results is normally not stored. Store it anyway if a recording rule was added to or removed from the
+        // configuration. A rule from the configuration has no creation time, so only the newest stored window shows that the rule existed
+        // before a restart. Without that record, the rule would not be evaluated for the windows that were missed during the downtime.
         let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
         if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
             self.count(&window);

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::rule::Rule;
 use crate::window::Window;
 
-/// The prefix of one empty marker object for each tenant that has or had rules. It avoids scanning all tenants.
+/// The key prefix under which the bucket has one empty object per tenant that has or had recording rules. Listing it finds these tenants
+/// without a scan of all tenants.
 const TENANTS: &str = "recording-rules/";
 
 /// Rules sorted by id, which is also the order of their creation.
@@ -56,7 +57,8 @@ impl RuleStore {
         Ok(self.rules.read_newest(tenant).await?.map(|(_, all)| all.rules).unwrap_or_default())
     }
 
-    /// Like [`load`](Self::load), but one small request is usually enough to confirm the `known` rules. `now` is the monotonic time.
+    /// Returns a tenant's stored rules, and caches them in `known`. If `known` is recent, this only checks that the bucket has no newer
+    /// version, which takes one small request. `now` is the time on the monotonic clock.
     pub(crate) async fn reload(
         &self,
         tenant: &TenantId,

@@ -70,7 +70,8 @@ pub(crate) struct RuleOutcome {
     /// The reason, if the rule failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) failed: Option<String>,
-    /// If the rule failed, its series that had a value before. They are not marked as stale, because the rule may work again.
+    /// Empty unless the rule failed in this time window. Then it lists the series that the rule had written before. They are not marked as
+    /// stale, because the rule may work again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) waiting: Vec<Labels>,
 }
@@ -121,7 +122,7 @@ impl Schedule {
         NextStep::Due { span: WindowSpan { start_ms, end_ms }, skipped_ms: start_ms - wanted }
     }
 
-    /// Whether a window that ended at `end_ms` is still within the catch-up period.
+    /// Whether a time window that ended at `end_ms` is recent enough to be evaluated or sent, according to `recording-rules.catch-up`.
     pub(crate) fn is_within_catch_up(&self, end_ms: i64, now_ms: i64) -> bool {
         end_ms >= self.floor(now_ms.saturating_sub(self.delay_ms).saturating_sub(self.catch_up_ms))
     }

@@ -125,7 +125,7 @@ impl AdHocProfiles {
         let text = request.profile.trim();
         RequestMemoryAccount::current().reserve_bytes(text.len() / 4 * 3)?;
         let file = STANDARD.decode(text).map_err(|error| {
-            StatusError::invalid_argument(format!("the profile is not base64 (RFC 4648, padded): {error}"))
+            StatusError::invalid_argument(format!("the uploaded profile is not base64 (RFC 4648, padded): {error}"))
         })?;
         if file.len() > FILE_BYTES_MAX {
             let why = format!("the file has {} bytes, but the limit is {FILE_BYTES_MAX}", file.len());

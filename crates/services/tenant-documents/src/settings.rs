@@ -136,7 +136,7 @@ impl TenantSettingsService {
         request: v1::DeleteSettingsRequest,
     ) -> Result<v1::DeleteSettingsResponse, StatusError> {
         if request.name.is_empty() {
-            return Err(StatusError::invalid_argument("the name of the setting is empty"));
+            return Err(StatusError::invalid_argument("cannot delete: the name of the setting is empty"));
         }
         if self.load(tenant).await?.contains_key(&request.name) {
             self.store
@@ -168,7 +168,7 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
     let is_web_address = ["http://", "https://"].iter().any(|scheme| setting.value.starts_with(scheme));
     if setting.name == TRACE_URL_SETTING && !(is_web_address && setting.value.contains("{traceId}")) {
         return Err(StatusError::invalid_argument(
-            "the trace URL must begin with http:// or https://, and contain {traceId}",
+            "invalid value for the setting `trace-url`: the trace URL must begin with http:// or https://, and contain {traceId}",
         ));
     }
     Ok(())

@@ -32,7 +32,7 @@ flamelake_config::section! {
 }
 
 impl VcsConfig {
-    /// Returns whether the view is enabled. Fails if it is only partly configured, or if the session secret is too short.
+    /// Returns whether the source code view is enabled. Fails if it is only partly configured, or if the session secret is too short.
     pub(crate) fn is_enabled(&self) -> Result<bool, VcsError> {
         let given = [
             ("vcs.github.client-id", self.client_id.is_empty()),

@@ -134,7 +134,8 @@ impl Github {
         &self.callback_url
     }
 
-    /// Exchanges the authorization code with which GitHub redirected the user for a session.
+    /// Completes a login, and returns the user's session. `code` is the OAuth authorization code that GitHub passed when it redirected the
+    /// user back.
     pub(crate) async fn log_in(&self, code: &str) -> Result<Session, StatusError> {
         let mut form = vec![("code", code)];
         if !self.callback_url.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// Bytes that one checksum covers; the last chunk of a file is shorter.
+/// Files are checksummed in chunks of this many bytes. The last chunk of a file may be shorter.
 pub(crate) const CHUNK_BYTES: u64 = 128 * 1024;
 
 /// Returns the checksums of all chunks, concatenated, with eight lower-case hex digits per chunk.

@@ -56,7 +56,7 @@ impl TimePeriod {
 pub struct LogRange {
     /// Name of the log: `<ingester>/<epoch>`.
     pub log: String,
-    /// Number of the last segment before the range.
+    /// The exclusive start of the range, as the number of a log segment. If it is 4, the range begins with segment 5.
     pub from: u64,
     /// Number of the last segment in the range.
     pub to: u64,

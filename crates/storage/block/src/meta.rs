@@ -79,12 +79,12 @@ pub struct PartitionRowRanges {
     pub service_rollups: RowRange,
     #[serde(default, skip_serializing_if = "RowRange::is_empty")]
     pub service_samples: RowRange,
-    /// The number of rows in each section of the table `pushes`. A section holds one kind of precomputed profile totals at one time
-    /// resolution.
+    /// The number of rows in each of the partition's eight sections of the table `pushes`. That table records when each process sent
+    /// profiles, with their totals. The sections differ in what they add up and in time resolution (`docs/formats/block.md#sums`).
     #[serde(default, skip_serializing_if = "is_default")]
     pub push_sections: [u32; 8],
-    /// The length in seconds of the shortest time interval for which the table `service_rollups` has precomputed sums of this partition. It
-    /// is 0 if that table has none.
+    /// The finest time resolution, in seconds, of this partition's precomputed sums in the table `service_rollups`. It is 0 if the
+    /// partition has no such sums.
     #[serde(default, skip_serializing_if = "is_default")]
     pub service_step_s: u32,
 }
@@ -111,7 +111,7 @@ pub struct FileMeta {
     pub rows: u64,
     /// Offset at which the page indexes and the footer begin. They extend to the end of the file.
     pub footer_start: u64,
-    /// Bytes that one checksum covers, at least 1.
+    /// The file is checksummed in chunks of this many bytes. At least 1.
     pub checksum_chunk_bytes: u64,
     /// The CRC-32C of each chunk as eight lower-case hex digits, concatenated.
     pub crc32c: String,

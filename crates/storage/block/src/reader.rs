@@ -107,8 +107,8 @@ pub struct BlockReader {
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
     /// The cached data of each partition, indexed by the partition's number.
     partitions: Vec<PartitionCache>,
-    /// The size in bytes of all cached data, except for the samples of individual profiles in `pieces`. `kept_sample_bytes` is the part of
-    /// this size that holds samples.
+    /// The size in bytes of the data that this reader has cached. It includes `kept_sample_bytes`, the size of the cached samples. It
+    /// excludes `pieces`, the separate cache for the samples of individual profiles.
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
@@ -182,18 +182,19 @@ impl BlockReader {
         })
     }
 
-    /// Sets the size of the cache for decoded samples, which helps a reader that serves many queries.
+    /// Sets the size in bytes of the cache for decoded samples, which helps a reader that serves many queries.
     ///
-    /// Up to three quarters of the cache hold profile types whose samples are cached completely. The rest holds the individual profiles and
-    /// precomputed sums that [`read_summed_samples`](Self::read_summed_samples) has read most recently.
+    /// The cache has two parts. The first takes up to three quarters, and holds either all samples of a profile type in a partition or
+    /// none. The second holds the individual profiles and precomputed sums that [`read_summed_samples`](Self::read_summed_samples) has read
+    /// most recently.
     #[must_use]
     pub fn with_sample_cache(self, bytes_max: usize) -> Self {
         let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
         Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
     }
 
-    /// Stops caching symbols once the reader uses more than `kept_bytes_max`. Without this limit, the decoded symbols
-    /// of one block with many services could exceed the whole cache.
+    /// Stops caching symbols once the reader's cached data exceeds `kept_bytes_max` bytes. Without this limit, one block with many services
+    /// could outgrow the cache in which the caller keeps its open readers.
     #[must_use]
     pub fn with_symbol_cache_limit(self, kept_bytes_max: usize) -> Self {
         Self { kept_bytes_max, ..self }
@@ -522,8 +523,10 @@ impl BlockReader {
         Samples::decode(&read, columns, stack_count)
     }
 
-    /// Reads the samples of the profiles in `batch`, passes them to `sink`, and returns them. Values are stored divided by a factor per
-    /// series. If `index` is given, they are multiplied by that factor again.
+    /// Reads the samples of the profiles in `batch`, passes them to `sink`, and also returns them.
+    ///
+    /// A block stores each value divided by the scale factor of its series. If `index` is given, it provides these factors and the original
+    /// values are restored. Otherwise the values are returned as stored.
     async fn read_batch(
         &self,
         part: u16,

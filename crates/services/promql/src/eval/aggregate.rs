@@ -58,7 +58,8 @@ fn parameter_error() -> StatusError {
     )
 }
 
-/// The groups in sorted order, each with the indices of its series.
+/// Groups the series as the `by` or `without` clause of an aggregation says. Returns the groups sorted by name and labels, each with the
+/// indices of its series.
 fn groups(series: &[Series], grouping: &Grouping) -> Vec<(Key, Vec<usize>)> {
     let mut groups: HashMap<Key, Vec<usize>> = HashMap::new();
     for (at, series) in series.iter().enumerate() {

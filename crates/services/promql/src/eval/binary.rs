@@ -39,7 +39,8 @@ pub(crate) fn binary(evaluator: &Evaluator<'_>, binary: &Binary, steps: Evaluati
     Ok(Value::Vector(vector))
 }
 
-/// Applies the operator to a vector and a scalar. `operands` returns the left and right operand for a step and an element's value.
+/// Applies a binary operator to a vector and a scalar, as in `x / 2` or `2 / x`. `operands` gets the index of an evaluation time and a
+/// value of the vector. It returns that value and the scalar in the order (left, right).
 fn with_scalar(
     evaluator: &Evaluator<'_>,
     binary: &Binary,

@@ -119,7 +119,8 @@ fn now(evaluator: &Evaluator<'_>, steps: EvaluationTimes) -> Result<Vector, Stat
     single_series(evaluator, steps.iter().map(|at| at as f64 / 1000.0).collect())
 }
 
-/// At each step, the value of the only series, or NaN unless there is exactly one.
+/// Evaluates `scalar(vector)`. At each evaluation time, the result is the value of the only series that has one. It is NaN if no series or
+/// several series have a value.
 fn to_scalar(vector: &Vector, steps: EvaluationTimes) -> Vec<f64> {
     let at = |at: usize| {
         let mut present = vector.series.iter().filter_map(|series| series.values[at]);
@@ -143,7 +144,8 @@ fn absent(evaluator: &Evaluator<'_>, expr: &Expr, present: Vec<bool>) -> Result<
     Vector::new(vec![series], evaluator.budget)
 }
 
-/// The labels whose only matcher is an equality matcher.
+/// Returns the labels for the result of `absent`. A label is included if it has exactly one matcher and that matcher uses `=`. For example,
+/// `x{a="1", b=~"2"}` gives `{a="1"}`.
 fn labels_of(matchers: &[Matcher]) -> Labels {
     let named = |name: &str| matchers.iter().filter(move |matcher| matcher.name() == name).count();
     let alone = matchers.iter().filter(|matcher| {

@@ -14,8 +14,9 @@ use flamelake_model::recording_rule::is_configured_rule_id;
 use super::{Progress, Ruler};
 use crate::window::RuleOutcome;
 
-/// How long the evaluation may be skipped before the catalog must confirm that the tenant really had no profiles. Until then, only a cheap
-/// check is made, which can miss profiles. Half of `recording-rules.catch-up` applies if that is shorter.
+/// How long the recording rules of a tenant that seems to have no profiles may be skipped on the basis of a cheap check alone. That check
+/// can miss profiles, so after this time the catalog is read to confirm it. If half of `recording-rules.catch-up` is shorter, that is the
+/// limit instead.
 const PRESUMED_MS_MAX: i64 = 15 * 60_000;
 
 /// Tracks a tenant that has no profiles, so that its recording rules can be skipped. Up to `confirmed_ms`, the catalog has confirmed that
@@ -26,7 +27,7 @@ pub(super) struct Silence {
     presumed_ms: i64,
     /// The number of recording rules that the tenant had when they were last evaluated.
     rules: u64,
-    /// The ids of the rules from the configuration in the last evaluated time window.
+    /// The ids of the recording rules that the configuration defined when the tenant's rules were last evaluated.
     static_ids: Vec<String>,
 }
 

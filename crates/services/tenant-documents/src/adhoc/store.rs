@@ -11,8 +11,8 @@ use flamelake_runtime::clock::SharedClock;
 const NAME_BYTES_MAX: usize = 128;
 /// Maximum number of files per tenant.
 const FILES_MAX: usize = 1000;
-/// Maximum length of a file name that is encoded in hex. Longer names use base64, because hex would make the object's name too long for a
-/// file system.
+/// The id of an upload contains its file name, which is encoded in hex up to this length in bytes. Longer names use base64, because hex
+/// would make the object's name too long for a file system.
 const HEX_BYTES_MAX: usize = 100;
 /// The length of a ULID as text.
 const ULID_CHARS: usize = 26;

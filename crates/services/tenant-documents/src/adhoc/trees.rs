@@ -13,7 +13,7 @@ use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolSourc
 
 use super::{FILE_BYTES_MAX, UploadedPprofProfile};
 
-/// The types to show by default, in order of preference.
+/// The sample types to show if the request does not name one, in order of preference.
 const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
 
 /// The placeholder names that profilers give to anonymous functions.
@@ -30,7 +30,8 @@ const FILTER_TIME_MAX: Duration = Duration::from_secs(60);
 /// The call tree of one profile type in an uploaded file.
 #[derive(Clone, Debug)]
 pub(super) struct TypeTree {
-    /// The name of the type in the API.
+    /// The name by which API requests select this profile type. It is the sample type, such as `cpu`. If several trees have that sample
+    /// type, it is qualified, as in `process_cpu:cpu`.
     pub(super) api_name: String,
     pub(super) profile_type: ProfileType,
     pub(super) tree: Tree,
@@ -151,7 +152,7 @@ impl Names {
         Ok(Self { symbols, stack_ids })
     }
 
-    /// Writes a stack's names to `path`, root first.
+    /// Writes the function names of a stack to `path`, root first.
     fn path<'a>(&'a self, stack: u32, path: &mut Vec<&'a str>) {
         path.clear();
         let mut node = self.symbols.function_node(self.stack_ids[stack as usize]);

@@ -69,7 +69,7 @@ struct Heartbeat {
     beat_at_ms: i64,
 }
 
-/// The first line of an `.end` object.
+/// The first line of the `.end` object, which stores the outcome of a finished query in the bucket. It says whether the query succeeded.
 #[derive(Debug, Serialize, Deserialize)]
 struct OutcomeHeader {
     format: u32,
@@ -177,7 +177,8 @@ impl Store {
             let Ok(tenant) = TenantId::parse(&name) else { continue };
             let old = self.list(&tenant).await?.into_iter().filter(|kept| kept.modified_ms < before_ms);
             let old: Vec<Id> = old.map(|kept| kept.id).collect();
-            // Delete `.run` first. An `.end` alone is still a valid result, but a `.run` alone would look like an abandoned query.
+            // Delete the heartbeat (`.run`) before the outcome (`.end`). An outcome alone is still a valid result, but a heartbeat alone
+            // would look like an abandoned query.
             for suffix in [RUN, END] {
                 let keys: Vec<String> = old.iter().map(|id| key(&tenant, id, suffix)).collect();
                 self.bucket.delete_all(&keys).await.map_err(status)?;
@@ -210,7 +211,8 @@ fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
     Ok(Outcome::Success(Box::new(AnswerWithMissingData { value, excluded: head.excluded })))
 }
 
-/// Returns the id in an object name, and whether it is an `.end` object.
+/// Parses an object's name. Returns the id of its query, and whether the object holds the outcome (`.end`) instead of the heartbeat
+/// (`.run`).
 fn parse_name(name: &str) -> Option<(Id, bool)> {
     match name.strip_suffix(END) {
         Some(id) => Some((Id::parse(id)?, true)),

@@ -45,8 +45,8 @@ pub enum SampleReadMode {
     Each(OptionalSampleColumns),
 }
 
-/// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads
-/// assumes that each block uses this amount of memory.
+/// Maximum number of bytes of one block that are prefetched at once. Small files, which are fetched whole, do not count. The limit on
+/// concurrent block reads assumes that each block uses this amount of memory.
 pub const READ_AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Approximate memory of a series with a dozen labels.
@@ -77,7 +77,7 @@ impl PartitionDataToRead {
         matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != OptionalSampleColumns::default())
     }
 
-    /// Returns the columns that the query reads of a table. The list is empty if it does not read the table.
+    /// Returns the columns of `table` that the query reads. The list is empty if it does not read the table.
     fn columns(&self, table: Table) -> Vec<&'static str> {
         let has_symbols = self.symbols.is_some();
         let has_locations = self.symbols == Some(SymbolDetailLevel::Locations);
@@ -229,7 +229,8 @@ impl BlockReader {
         self.meta().partitions.iter().map(of).fold(0, usize::saturating_add)
     }
 
-    /// Reads and caches the series and profiles of all partitions, so that later queries can start with the samples.
+    /// Reads and caches the lists of series and profiles of all partitions. Later queries can then locate their samples without fetching
+    /// these lists first.
     #[boxed]
     pub async fn load_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
@@ -340,9 +341,10 @@ impl BlockReader {
         Ok(missing)
     }
 
-    /// Whether a query will read all of a partition's rows in `table`, regardless of the series and time range that it selects. For a table
-    /// of samples, that happens only if all these rows will be cached. Their size is then subtracted from `room`, the free bytes of the
-    /// sample cache.
+    /// Whether a query will read all of a partition's rows in `table`, even if it selects only some series or a short time range.
+    ///
+    /// A table of samples is read completely only to fill the sample cache, so the rows must fit into `room`, the free bytes of that cache.
+    /// If they do, their size is subtracted from `room`.
     fn reads_all_rows(
         &self,
         part: u16,

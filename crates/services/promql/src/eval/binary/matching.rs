@@ -70,8 +70,8 @@ pub(super) fn match_vectors(
                 _ if binary.op.is_comparison() && !binary.bool => left,
                 value => value,
             };
-            // The labels of the result depend on the series that matches on the other side of the operator. While that series stays the
-            // same from one evaluation time to the next, reuse the same result series.
+            // The labels of the result depend on `partner`, the matching series on the other side of the operator. Compute them again only
+            // if the partner has changed since the previous evaluation time.
             let index = match index {
                 Some((known, index)) if known == partner => index,
                 _ => {

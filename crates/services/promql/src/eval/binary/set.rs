@@ -9,7 +9,8 @@ use super::matching::{Signature, signature};
 use crate::ast::{Binary, BinaryOp};
 use crate::values::{Budget, EvaluationTimes, Series, Vector, VectorBuilder};
 
-/// Returns the left elements that are kept. `or` adds the right elements that have no match on the left.
+/// Evaluates `and`, `unless` or `or` on two vectors. `and` keeps the left elements that have a match on the right, and `unless` keeps those
+/// that have none. `or` keeps all left elements, and adds the right elements that have no match on the left.
 pub(super) fn combine(
     budget: &Budget,
     binary: &Binary,
