@@ -50,7 +50,8 @@ pub(crate) struct PartitionSumReader<'a> {
     cache: &'a QueryCacheHandle,
     series_filter: SeriesFilter<'a>,
     filter: &'a SampleFilter,
-    /// Whether the query filters by span, trace or profile id. Such queries are rarely repeated, so their sums are not cached.
+    /// Whether the query filters by span, trace or profile id. Such queries are rarely repeated, so the samples that they add up are not
+    /// cached.
     selects_ids: bool,
 }
 
@@ -71,8 +72,8 @@ impl<'a> PartitionSumReader<'a> {
         Some(Self::with_filter(source, query, filter, cache))
     }
 
-    /// Creates a reader for a query that is known to need only one sum of samples per partition. `filter` must be the query's own sample
-    /// filter.
+    /// Like `new`, but does not check that the query can be answered from one sum of samples per partition. The caller must already know
+    /// that. `filter` must be the query's own sample filter.
     pub(crate) fn with_filter(
         source: &'a dyn ProfileSource,
         query: &'a PartialQuery,
@@ -116,7 +117,7 @@ impl<'a> PartitionSumReader<'a> {
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
     }
 
-    /// Computes the cache key of a partition's sum. Returns `None` if the sum must not be cached.
+    /// Computes the key under which the summed samples of a partition are cached. Returns `None` if they must not be cached.
     async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, ProfileSourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
         // Uploaded debug information can change the function names of the same rows, so its version is part of the cache key.
@@ -211,11 +212,11 @@ pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
         && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
 }
 
-/// Whether a query for per-function time series can be answered from one cacheable sum of samples per partition. Among other conditions, it
-/// must need only one sum per service.
+/// Whether a query for the time series of functions can be answered by adding up each partition's samples once, which can be cached. Among
+/// other conditions, the query must have a single time bucket and group by nothing but the service.
 ///
-/// Returns false if the query has a stack filter and requests only the total over all functions. Such a query needs no function names, so
-/// reading its samples directly is cheaper than building those sums.
+/// Returns false if the query has a stack filter and requests only the total over all functions. That total needs no function names, so
+/// reading the samples directly is cheaper than building a call tree.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
     let needs_no_tree = series.functions.selects_nothing() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree

@@ -20,7 +20,8 @@ pub(crate) struct ProcessFilteredSource<'a> {
     pub(crate) filter: &'a ProcessFilter,
 }
 
-/// Maps each inclusive time range to the series that must be read for that range.
+/// The reads that a query needs from one partition. Each key is a time range (both ends included), and its value lists the series to read
+/// in that range.
 type Reads = BTreeMap<(TimestampNs, TimestampNs), Vec<u32>>;
 
 impl ProcessFilteredSource<'_> {

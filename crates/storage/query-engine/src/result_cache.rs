@@ -27,8 +27,8 @@ use xxhash_rust::xxh3::xxh3_128;
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// Estimated memory overhead of one cache entry, excluding its value.
 const ENTRY_BYTES: usize = 384;
-/// How many times an unused final result (one computed from many blocks) is skipped when its turn for eviction comes. Each skip is called a
-/// reprieve. The number is higher than the number of queries that one page of the web UI sends.
+/// How many times eviction skips an unused final result (one computed from many blocks) before it removes it. Each skip is called a
+/// reprieve. The number exceeds the queries of one page of the web UI, so that the result survives until the page is refreshed.
 const FINAL_RESULT_REPRIEVES: u32 = 32;
 
 /// A value that can be stored in a [`SharedQueryResultCache`].
@@ -36,7 +36,8 @@ pub trait CacheableQueryResult: Any + Send + Sync {
     /// Returns the memory of the value in bytes. This excludes the call tries (trees of call paths) that it shares with other values, which
     /// [`list_tries`](Self::list_tries) returns.
     fn own_bytes(&self) -> usize;
-    /// Returns the call tries that the value refers to. Several cached values may share one, so its memory is counted separately.
+    /// Returns the trees of call paths (call tries) that the value refers to. Several cached values may share a tree, so the cache counts
+    /// its memory once, separately from the values.
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
         Vec::new()
     }
@@ -84,8 +85,8 @@ pub struct QueryCacheHandle {
 struct Access {
     cache: SharedQueryResultCache,
     tenant: TenantId,
-    /// The value that the cache's access counter had when the query began. Its intermediate results may evict only entries that have not
-    /// been used after that.
+    /// The point at which the query began, as a value of the counter that numbers all cache accesses. To store an intermediate result, the
+    /// query may evict only entries that were last used before this point.
     began: u64,
     now: Duration,
 }
@@ -123,7 +124,7 @@ enum FinalResults {
 struct Entries {
     by_slot: HashMap<Slot, Entry, RandomState>,
     by_use: BTreeMap<u64, Slot>,
-    /// For each call trie, the number of cache entries that refer to it. The key is the trie's memory address.
+    /// For each shared tree of call paths (call trie), the number of cache entries that refer to it. The key is the tree's memory address.
     holders: HashMap<usize, usize, RandomState>,
     uses: u64,
     bytes: usize,
@@ -255,8 +256,8 @@ impl Entries {
         bytes <= self.bytes_max / 3 * 2
     }
 
-    /// Evicts the least recently used entries into `dropped` until the cache is within its limit. It leaves the entries that were used
-    /// after the access counter was `last_use`. Returns false if the cache is still too full.
+    /// Evicts the least recently used entries into `dropped` until the cache is within its memory limit. Cache accesses are numbered, and
+    /// an entry is kept if its latest access has a number above `last_use`. Returns false if the cache is still too full.
     fn make_room(&mut self, last_use: u64, finals: FinalResults, now: Duration, dropped: &mut Vec<Entry>) -> bool {
         while self.bytes > self.bytes_max {
             let Some(oldest) = self.find_oldest(|entry| entry.used <= last_use) else { return false };
@@ -324,7 +325,8 @@ impl Entries {
         Some(entry)
     }
 
-    /// Returns the slot of the least recently used entry, or `None` if that entry does not satisfy `test`.
+    /// Returns the key of the least recently used cache entry. Returns `None` if the cache is empty, or if that entry does not satisfy
+    /// `test`.
     fn find_oldest(&self, test: impl Fn(&Entry) -> bool) -> Option<Slot> {
         let (_, slot) = self.by_use.first_key_value()?;
         test(&self.by_slot[slot]).then(|| slot.clone())

@@ -20,10 +20,10 @@ pub(crate) const SERIES_PER_CALL: usize = 256;
 /// testing [`PARTITION_SERIES`] series.
 const SERIES_BETWEEN_PAUSES: usize = 2048;
 const PARTITION_SERIES: usize = 64;
-/// The shortest time bucket for which a query uses rollups (precomputed sums).
+/// The shortest time bucket for which a query uses rollups (precomputed sums): ten minutes.
 ///
-/// The shortest rollups cover five minutes, but they never fit into a five-minute bucket. A rollup from 12:00 to 12:05 includes its start,
-/// while a bucket with the same bounds excludes its start. The rollup's first instant is therefore in the previous bucket.
+/// The shortest rollups cover five minutes, but a five-minute bucket cannot use them. A rollup from 12:00 to 12:05 includes the instant
+/// 12:00, while a bucket with the same bounds excludes it. The rollup therefore spans two buckets.
 const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// The time range, profile type and label selector of a query, prepared for testing many series.
@@ -117,8 +117,8 @@ impl<'a> SeriesFilter<'a> {
 
     /// Whether the partition can have a matching series.
     pub(crate) fn may_match_partition(&self, partition: &PartitionInfo) -> bool {
-        // A partition's metadata lists only the profile types that have samples. Queries for the times at which processes pushed also need
-        // profiles without samples, so they skip the check of the profile type.
+        // A query that finds out when each process pushed (`sample_labels` is set) also needs profiles without samples. It skips the check
+        // of the profile type, because a partition's metadata lists only the types that have samples.
         let types = &partition.profile_types;
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
@@ -169,8 +169,8 @@ impl<'a> SeriesFilter<'a> {
     }
 }
 
-/// Whether a function series query can read rollups (precomputed sums) instead of individual profiles. This requires long time buckets, and
-/// no filter on span, trace or profile ids.
+/// Whether a query for the time series of functions can read rollups (precomputed sums) instead of individual profiles. This requires time
+/// buckets of at least ten minutes, and no filter on span, trace or profile ids.
 pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
     series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
 }

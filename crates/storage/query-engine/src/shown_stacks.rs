@@ -12,7 +12,8 @@ use crate::stack_sums::StackSums;
 /// Marks a function node that the export does not keep.
 const HIDDEN: u32 = u32::MAX;
 
-/// The call paths that the export keeps. Maps a parent node and a function name to the index of the child node.
+/// The call paths that a pprof export keeps under its limit on nodes, as a tree. Maps a parent node and a function name to the index of the
+/// child node.
 pub(crate) struct KeptCallPaths<'a>(HashMap<(u32, &'a str), u32, foldhash::fast::RandomState>);
 
 /// The summed value of each stack in one partition, after stacks were shortened to meet an export's limit on nodes.
@@ -29,8 +30,8 @@ impl<'a> KeptCallPaths<'a> {
         Self(nodes.map(|(node, at)| ((node.parent, list.names()[node.name as usize].as_str()), at)).collect())
     }
 
-    /// Truncates the stacks of `sums` to the kept call paths. Returns `None` if the partition has locations without a function, because
-    /// flame graphs and exports count those differently.
+    /// Shortens each stack of `sums` to its longest prefix that the pprof export keeps. Returns `None` if the partition has addresses
+    /// without a function name. The kept call paths come from a flame graph, which treats such addresses differently from an export.
     pub(crate) fn truncate_stacks(
         &self,
         symbols: &dyn SymbolSource,

@@ -16,7 +16,7 @@ use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolDetai
 use crate::select::SelectedPartition;
 use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
 
-/// Estimated memory per function node, including its share of the stacks and names.
+/// Estimated memory of a tree of call paths, in bytes per node. It includes the function names and the table that maps stacks to nodes.
 const NODE_BYTES: usize = 12;
 /// Decides when the cached tree of an ingester's call paths is too outdated to reuse. With 8, the tree is rebuilt once it lacks more than
 /// one eighth of the partition's stacks.
@@ -72,15 +72,17 @@ pub(crate) async fn function_tree(
     Ok(tree)
 }
 
-/// Returns symbols that have a call trie. That is `symbols` itself if it has one, and otherwise a cached or newly built copy.
+/// Returns the symbols in a form that includes the tree of all call paths (a call trie). That is `symbols` itself if it has this tree, and
+/// otherwise a cached or newly built copy.
 pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }
 
-/// Like [`with_trie`], returns a copy of the symbols with a tree of all call paths, but the copy may lack the newest stacks. An ingester's
-/// symbols grow with most pushes, and building the tree pays off only if many queries share it.
+/// Returns a copy of an ingester's symbols that includes the tree of all call paths. Unlike with [`with_trie`], the copy may be an older
+/// one from the cache, which lacks the newest stacks. Most pushes add stacks, and rebuilding the tree for each query would be too
+/// expensive.
 ///
-/// Returns `None` if the symbols already have that tree, or if a new one could not be cached.
+/// Returns `None` if the symbols already have that tree, or if the tree is too large to cache.
 pub(crate) fn older_stacks_with_trie(
     symbols: &dyn SymbolSource,
     cache: &QueryCacheHandle,

@@ -122,18 +122,20 @@ struct Buckets<'a> {
     entries: std::sync::Arc<[SeriesLabelsAndTimeRange]>,
     /// For each selected series, the index of its combination of `group_by` label values.
     group_of: HashMap<u32, usize, RandomState>,
-    /// For each selected series that a sampling rule has kept, the annotation that names the rule.
+    /// For each selected series whose profiles were kept by a sampling rule at ingestion, the annotation that tells clients which rule it
+    /// was.
     annotation_of: HashMap<u32, Label>,
     /// Whether the query's profile type measures a state (a gauge, such as memory in use) rather than an amount per period.
     all_states: bool,
     /// The series of the current partition that measure a gauge, such as memory in use. A gauge is averaged, so its profiles must be
     /// counted correctly. One profile can be split into several of these series by labels on its samples, but must be counted only once.
     states: HashSet<u32, RandomState>,
-    /// Ensures that a gauge profile, such as memory in use, is counted once even if it is split into several series. The key is the index
-    /// of a result series and a profile id. The value is the first stored series with that profile, and only its rows are counted.
+    /// Ensures that a gauge profile, such as memory in use, is counted once even if it is split into several stored series. The key is the
+    /// index of a result series and a profile id. The value is the first stored series in which that profile was seen. Only rows of that
+    /// series increase the number of profiles.
     ///
-    /// If a retried push was stored twice, it occurs twice in that series. It is then counted twice, just as its value is added twice. One
-    /// map per partition is enough, because all series of a profile are in the same partition.
+    /// If a retried push was stored twice, the profile occurs twice in that series. Both its value and its count are then doubled. One map
+    /// per partition is enough, because all series of a profile are in the same partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
     /// Whether each row of the partition is the sum of an hour of profiles. Such a row counts as the number of profiles that it sums, and
     /// is never returned as an exemplar (an example profile).
@@ -160,7 +162,8 @@ impl<'a> Buckets<'a> {
         }
     }
 
-    /// Assigns the partition's series to groups.
+    /// Prepares for the next partition: clears the lookup tables, and assigns each selected series to a result series by its `group_by`
+    /// labels.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.entries = partition.entries.clone();
         self.is_hourly = hourly::is_series_of_hourly_sums(&self.entries[0].labels);

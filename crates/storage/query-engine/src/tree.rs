@@ -68,7 +68,8 @@ impl TreeReader<'_> {
         Ok(all)
     }
 
-    /// Passes the trees of all partitions to `add`, which returns the memory of the answer so far.
+    /// Calls `add` with each call tree of each selected partition. `add` returns the size of the result so far in bytes, which is counted
+    /// against the query's memory limit.
     async fn each_tree(
         self,
         add: &mut (dyn FnMut(CallTreeOfDataSource) -> usize + Send),

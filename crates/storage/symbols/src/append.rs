@@ -53,13 +53,14 @@ impl<T: Copy> AppendVec<T> {
     }
 }
 
-/// Returns the last chunk for writing. If it is shared, it is first copied, with capacity for `more` items.
+/// Returns the last chunk for writing. If a clone shares that chunk, it is first replaced by a copy with room for at least `more` further
+/// items.
 fn writable_tail<T: Copy>(chunks: &mut [Arc<Vec<T>>], more: usize, items_max: usize) -> &mut Vec<T> {
     let tail = chunks.last_mut().expect("the caller has pushed a chunk");
     // Check the reference count to see whether the chunk is shared. That is much cheaper than an extra `Arc::get_mut`, and it is enough
     // because chunks have no weak references.
     if Arc::strong_count(tail) > 1 {
-        // A plain clone would have no spare capacity, so the first push would reallocate it again.
+        // Copy the shared chunk with spare capacity. `Vec::clone` would leave none, so the next push would have to copy the items again.
         let capacity = (tail.len() * 2).clamp(16, items_max).max(tail.len() + more);
         let mut copy = Vec::with_capacity(capacity);
         copy.extend_from_slice(tail);

@@ -32,7 +32,7 @@ impl Interner {
         self.ids.find(spread(short), |entry| entry.hash == short && is_same(entry.id)).map(|entry| entry.id)
     }
 
-    /// Adds an id that [`find`](Self::find) did not find.
+    /// Adds the id of a new item, given the hash of its content. Call this only if [`find`](Self::find) did not find the item.
     pub(crate) fn insert(&mut self, hash: u64, id: u32) {
         let short = (hash >> 32) as u32;
         self.ids.insert_unique(spread(short), Entry { hash: short, id }, |entry| spread(entry.hash));

@@ -80,8 +80,8 @@ impl Rows {
     }
 }
 
-/// An immutable view of a [`crate::SymbolTable`], which is cheap to clone. It uses the table's string ids as the ids of function names.
-/// Some name ids therefore refer to other strings, such as file names.
+/// An immutable view of a [`crate::SymbolTable`], which is cheap to clone. It has no separate list of function names: a name id is simply a
+/// string id of the table. Iterating over all name ids therefore also yields other strings, such as file names.
 #[derive(Clone, Debug)]
 pub struct SymbolSnapshot {
     rows: Arc<Rows>,

@@ -107,7 +107,7 @@ pub trait SymbolSource: Send + Sync {
     fn function_node_parent(&self, node: u32) -> u32;
     /// Returns the name id of a function-tree node other than the root. Two ids are equal exactly if their names are equal.
     fn function_node_name(&self, node: u32) -> u32;
-    /// Number of name ids.
+    /// Returns the number of names that nodes of the function tree can refer to. All name ids are below this number.
     fn name_count(&self) -> u32;
     /// Returns the text of a name id.
     fn name(&self, name: u32) -> &str;

@@ -42,9 +42,9 @@ struct Index {
     functions: Interner,
     mappings: Interner,
     locations: Interner,
-    /// Children in the location tree by (parent, location).
+    /// Finds a stack's id from the id of its parent stack and the id of its leaf location.
     stacks: ChildIndex,
-    /// Children in the function tree by (parent, name).
+    /// Finds a node of the function tree from its parent node and the id of its function name.
     function_nodes: ChildIndex,
     location_names: LocationNames,
     /// The build ids of the binaries that have unsymbolised locations (addresses without a function), as string ids.

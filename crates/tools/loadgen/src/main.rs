@@ -109,7 +109,8 @@ async fn store(args: &Args, pushes: &[PushRun], servers: &mut [Server]) -> anyho
     Ok(())
 }
 
-/// Runs the queries. If this run also pushed the profiles, it reports which share of the pushed CPU time each server's queries return.
+/// Runs the benchmark queries. If this run also pushed the profiles, it checks each server for lost data. It reports the total of the flame
+/// graph of all services as a percentage of the CPU time in the acknowledged profiles.
 async fn query(
     args: &Args,
     queries: &[Query],

@@ -122,7 +122,8 @@ impl HeapPopulation {
     }
 }
 
-/// Adds combinations of the given stacks until there are `size` distinct ones, or no new ones are found.
+/// Adds new stacks to `stacks` until there are `size` distinct ones, or no more are found. A new stack joins the callers of one recorded
+/// stack with the callees of another, at a location that both contain.
 fn grow(stacks: &mut Vec<Stack>, size: usize, locations: usize, rng: &mut impl Rng) {
     let recorded = stacks.len();
     let mut occurrences = vec![Vec::new(); locations];

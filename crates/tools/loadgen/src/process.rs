@@ -9,14 +9,14 @@ use anyhow::Context as _;
 /// Clock ticks per second in `/proc/<pid>/stat`. This is `USER_HZ`, which is 100 on every Linux that Rust supports.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// The server's processes, whose figures are summed.
+/// The operating system processes that make up one server. Their CPU time and memory are added up.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerProcess {
     pids: Vec<u32>,
 }
 
 impl ServerProcess {
-    /// Returns `None` if there are no process ids.
+    /// Creates a handle for measuring the processes with these ids. Returns `None` if the list is empty.
     pub(crate) fn new(pids: Vec<u32>) -> Option<Self> {
         (!pids.is_empty()).then_some(Self { pids })
     }
@@ -57,7 +57,8 @@ impl CpuReading {
         let used_ns = |(id, now): (&OsString, &u64)| now.saturating_sub(earlier.threads_ns.get(id).map_or(0, |ns| *ns));
         let by_threads = self.threads_ns.iter().map(used_ns).sum::<u64>() as f64 / 1e9;
         let by_ticks = self.processes.iter().sum::<f64>() - earlier.processes.iter().sum::<f64>();
-        // User time and system time are each rounded to a tick.
+        // The largest rounding error of `by_ticks`, in seconds: two clock ticks per process, because the kernel rounds user time and system
+        // time separately.
         let rounding = 2.0 * self.processes.len() as f64 / TICKS_PER_SECOND;
         if self.threads_ns.is_empty() || by_ticks - rounding > by_threads { by_ticks } else { by_threads }
     }
@@ -74,7 +75,7 @@ fn threads_ns(pid: u32) -> impl Iterator<Item = (OsString, u64)> {
 fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     let stat = read(pid, "stat")?;
     // Count fields from after the name in parentheses, because it can contain spaces. `utime` is field 14 and `stime` is field 15.
-    let (_, fields) = stat.rsplit_once(')').context("/proc/<pid>/stat has no process name in parentheses")?;
+    let (_, fields) = stat.rsplit_once(')').context("cannot measure CPU time: /proc/<pid>/stat has no process name in parentheses")?;
     let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
     Ok(ticks as f64 / TICKS_PER_SECOND)
 }
@@ -86,7 +87,7 @@ fn status_bytes(pid: u32, key: &str) -> anyhow::Result<u64> {
         .find_map(|line| line.strip_prefix(key))
         .with_context(|| format!("cannot measure the memory of the server process {pid}, because it has exited"))?;
     let kib: u64 =
-        line.split_whitespace().next().context("a memory line in /proc/<pid>/status has no value")?.parse()?;
+        line.split_whitespace().next().context("cannot measure memory use: a line in /proc/<pid>/status has no value")?.parse()?;
     Ok(kib * 1024)
 }
 

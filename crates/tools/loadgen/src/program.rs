@@ -20,7 +20,8 @@ const ADDRESS_SHIFT: u64 = 0x1_2340;
 /// Simulates source edits: each new version of a service shifts the line numbers of some functions. With 10, every tenth function is
 /// affected.
 const EDITED_EVERY: usize = 10;
-/// The fastest gzip level that uses dynamic Huffman codes, as Go's profiler does.
+/// The gzip level of the generated profiles. Go's profiler compresses with dynamic Huffman codes, and this is the fastest level that also
+/// uses them.
 const GZIP_LEVEL: u32 = 2;
 
 /// The sample types, period and duration of one kind of profile (CPU or heap).

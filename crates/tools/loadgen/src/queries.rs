@@ -33,7 +33,8 @@ pub(crate) struct Query {
     pub(crate) summarise: Box<dyn Fn(Bytes) -> anyhow::Result<ResponseSummary>>,
 }
 
-/// The number of items in a response as text, and the sum of the response's values if it has any.
+/// A summary of a query's response, by which two servers can be compared. `text` describes it, such as by its number of items. `total` is
+/// the sum of its values, if it has any.
 #[derive(Debug)]
 pub(crate) struct ResponseSummary {
     pub(crate) text: String,

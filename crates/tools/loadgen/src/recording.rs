@@ -85,7 +85,7 @@ impl Recording {
 
 fn stacks(profile: &Profile) -> anyhow::Result<Vec<(Stack, Vec<i64>)>> {
     let locations = Indexes::new("location", profile.location.iter().map(|location| location.id));
-    // A sorted map, so that the same file always gives the same load.
+    // Use a sorted map, so that the order of the stacks is fixed and the same file always generates the same profiles.
     let mut sums = BTreeMap::<Stack, Vec<i64>>::new();
     for sample in profile.sample.iter().filter(|sample| !sample.location_id.is_empty()) {
         let stack = sample.location_id.iter().map(|id| locations.of(*id)).collect::<anyhow::Result<_>>()?;

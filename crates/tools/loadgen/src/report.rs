@@ -16,11 +16,11 @@ pub(crate) struct Measurement {
     pub(crate) times_better: Option<f64>,
     /// The median of the server's CPU time per query, in milliseconds.
     pub(crate) cpu_ms: Option<f64>,
-    /// How many times less CPU time the query takes than on the reference server.
+    /// The reference server's CPU time for the query, divided by this server's. With 2, this server needs half as much.
     pub(crate) cpu_times_better: Option<f64>,
     /// The response time of the first (cold) run in milliseconds. This run is excluded from the median.
     pub(crate) first_ms: Option<f64>,
-    /// The CPU time of the first run.
+    /// The server's CPU time for the first (cold) run of the query, in milliseconds.
     pub(crate) first_cpu_ms: Option<f64>,
     /// A summary of the query's first answer.
     pub(crate) answer: Option<String>,

@@ -69,7 +69,7 @@ impl Clock for ProcessClock {
         let (wake, woken) = oneshot::channel();
         self.world.schedule(duration, Event::Wake(self.process, wake));
         Box::pin(async move {
-            // The sender is dropped only when the simulation has ended.
+            // An error means that the simulation has ended and dropped the sender. The sleep must then never finish.
             if woken.await.is_err() {
                 std::future::pending().await
             }

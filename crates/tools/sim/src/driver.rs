@@ -42,7 +42,7 @@ const HEALED_WITHIN: Duration = Duration::from_secs(240);
 const SWEPT_WITHIN: Duration = Duration::from_secs(200);
 /// The interval between two rounds of the final check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(4);
-/// The two extra phases of the final check after a simulated operator mistake: wait for garbage collection, then restart all processes.
+/// Two phase numbers of the final check, used only after an operator mistake: wait for garbage collection, then restart all processes.
 const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
 /// Maximum number of events per run. A run with more is assumed to be in an endless loop, and fails.
@@ -110,7 +110,7 @@ fn collect_logs() {
         };
         let lines = tracing_subscriber::fmt::layer().with_ansi(false).without_time().with_target(false);
         let lines = lines.with_writer(|| TraceWriter).with_filter(dynamic_filter_fn(wanted));
-        // If another subscriber is already installed, the traces contain no log messages.
+        // Installing fails if another subscriber already exists. Ignore that: the simulation's trace then only lacks the log messages.
         let _ = tracing_subscriber::registry().with(lines).try_init();
     });
 }
@@ -643,7 +643,7 @@ impl Driver {
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
         let names = self.kinds.values().filter(|kind| **kind == ProcessKind::FrontEnd).count();
-        // In phase 2, a round passes only if all deletes finished before it began, so that it can notice deleted profiles that return.
+        // To detect deleted profiles that reappear, phase 2 (after the ingesters restart) repeats its queries until all deletes are done.
         let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
         let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
         let is_slow = self.final_check.phase == 1 || why.is_some();

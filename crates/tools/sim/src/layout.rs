@@ -64,8 +64,8 @@ impl Layout {
     }
 }
 
-/// Returns a function that reports the newest catalog format that this process may write. `members` returns the newest format that all
-/// members of the ring can read.
+/// Returns a function that reports the newest catalog format that this process may write. For the old release, that is format 1. Otherwise,
+/// once the run allows format 2, it is the result of `members`: the newest format that all cluster members can read.
 pub(crate) fn common_format(
     world: &Arc<World>,
     release: Release,

@@ -9,7 +9,8 @@ use serde::Deserialize;
 use crate::step::Delete;
 use crate::world::World;
 
-/// The state of every pushed profile (called a frame here), by tenant and by the profile's unique name.
+/// Records every pushed profile and every delete request, so that query results can be checked against them. `frames` holds the state of
+/// each profile, by tenant and by the profile's unique name.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     frames: BTreeMap<String, BTreeMap<String, FrameState>>,
@@ -27,8 +28,9 @@ pub(crate) struct Ledger {
 struct FrameState {
     number: u32,
     service: &'static str,
-    /// Whether a delete request is allowed to remove this profile. A delete removes only what was pushed before it stored its *fence*, a
-    /// position in the write-ahead log. So this is true if the profile was pushed before a matching delete had stored its fence.
+    /// Whether this profile may be missing because of a delete request. A delete first stores its *fence*, a position in the write-ahead
+    /// log, and removes only earlier pushes. The flag is true if the profile matches a delete and was pushed before that delete stored its
+    /// fence.
     may_be_deleted: bool,
     /// At least one push of this profile was acknowledged.
     acknowledged: bool,
@@ -73,8 +75,9 @@ impl Ledger {
     /// Returns a delete request that was accepted, but has not stored its receipt (the record that it has finished).
     pub(crate) fn unfinished_delete(&self, world: &World) -> Option<Delete> {
         let mut stored = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "request.json"));
-        // After damage to the catalog, block files without a `block.json` are kept for an operator to inspect. While they exist, a delete
-        // request cannot record that it has finished. In that case, require only that it has rewritten its blocks.
+        // A delete normally ends by storing `receipt.json`. It cannot do so while the tenant has block files without a `block.json`, which
+        // are kept for inspection after damage to the catalog. In that case, accept `rewritten.json`, which shows that the delete has
+        // rewritten its blocks.
         let may_wait = |delete: &Delete| self.has_mistake && world.objects.lock().has_unfinished_block(delete.tenant);
         let last_object = |delete: &Delete| if may_wait(delete) { "rewritten.json" } else { "receipt.json" };
         stored.find(|(delete, _)| !delete.has_stored(world, last_object(delete))).map(|(delete, _)| delete.clone())
@@ -125,9 +128,9 @@ impl Ledger {
             ));
         }
         for name in expected.absent.iter().filter(|name| found.contains_key(*name)) {
-            // After a simulated operator mistake, deleted profiles may reappear for a while. Until a process notices that commits are lost,
-            // its queries read an older version of the catalog. A failure whose message starts with `P9` is tolerated, unless it still
-            // occurs at the end of the run.
+            // After a simulated operator mistake, deleted profiles may reappear for a while: a process reads an older catalog until it
+            // notices that commits were lost. So start the message with `P9` in that case. The prefix marks a failure that counts only if
+            // it persists until the end of the run.
             let prefix = if self.has_mistake { "P9, P10" } else { "P10" };
             wrong.push(format!("{prefix}: {name} of {tenant} was deleted but has reappeared"));
         }
@@ -166,7 +169,7 @@ fn self_values(answer: &[u8]) -> Result<BTreeMap<String, i64>, String> {
         if own != 0 {
             let name = usize::try_from(name).ok().and_then(|name| flamebearer.names.get(name));
             *self_values
-                .entry(name.ok_or("a node of the flame graph refers to a missing name")?.clone())
+                .entry(name.ok_or("the flame graph in the query response is malformed: a node refers to a missing name")?.clone())
                 .or_default() += own;
         }
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 /// The correct retention, which is longer than any run.
 pub(crate) const RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
-/// How long the simulated compactors wait before they delete an expired block. The simulation corrects a wrong retention or a wrong clock
-/// within this time, even for a process that is frozen meanwhile.
+/// How long the simulated compactors wait before they delete an expired block. A wrong retention or clock makes blocks expire by mistake.
+/// The simulation undoes such a mistake within this time, even for a process that was frozen meanwhile.
 pub(crate) const RETENTION_GRACE: Duration = Duration::from_secs(400);
 /// How long a block must be missing from the catalog before its files are deleted. The time is short, so that it elapses within a run.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);

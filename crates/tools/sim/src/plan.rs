@@ -131,8 +131,8 @@ fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(S
     }
 }
 
-/// Picks how long a process is frozen. Most freezes last about as long as its etcd lease. Some last longer than the files of removed blocks
-/// and the end markers of logs are kept.
+/// Picks how long a process is frozen. Most freezes last up to 30 seconds, so the process's etcd lease may or may not expire. One in five
+/// lasts 60 to 200 seconds. In that time, others may delete the files of removed blocks and the end markers of write-ahead logs.
 fn sleep_time(rng: &mut StdRng) -> Duration {
     match rng.random_range(0..10) {
         0..4 => seconds(rng, 0.1, 4.0),

@@ -34,10 +34,11 @@ pub enum PlantedBug {
     CommitWithoutCovered,
     /// Queriers request all rows from ingesters, including those that are already in blocks.
     IgnoreWatermarks,
-    /// Reading another ingester's log misses the newest segment, unless the log has been sealed.
+    /// An ingester that reads another ingester's write-ahead log misses the newest segment, unless that log has been sealed (closed for
+    /// writing).
     OpenLogLags,
-    /// Garbage collection deletes every block that the catalog does not list and whose id is older than the grace period, as in release
-    /// 0.1.1.
+    /// Garbage collection deletes every block that the catalog does not list, as soon as the creation time in the block's id is older than
+    /// the grace period. Release 0.1.1 did this.
     SweepByAge,
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,

@@ -24,8 +24,8 @@ pub(crate) enum Release {
 }
 
 impl Release {
-    /// Chooses the release for a starting process. Every second simulation run mixes both releases, but only until a catalog has format 2.
-    /// No process can go back to the old release after that.
+    /// Chooses whether a starting process runs the old or the current release. Only runs with an even seed use the old one. They stop using
+    /// it once any catalog has been written in format 2, which rules out a rollback.
     pub(crate) fn choose(world: &World) -> Self {
         let is_old = world.seed().is_multiple_of(2) && world.draw(|rng| rng.random_bool(OLD_CHANCE));
         if is_old && !world.objects.lock().written.has_format_2 { Self::WithoutMarks } else { Self::Current }

@@ -49,7 +49,7 @@ pub struct CatalogCommitCounts {
     pub further_splits: u64,
     /// The number of commits in which a delete replaced a block.
     pub rewrites: u64,
-    /// The number of catalog repairs. Each repair first writes a marker object, called a seal, and these objects are counted.
+    /// The number of catalog repairs. It is found by counting seals, the marker objects with which each repair begins.
     pub repairs: u64,
 }
 

@@ -85,15 +85,15 @@ pub(crate) enum Step {
 /// The fault rates of the object store, per thousand requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoreFaultRates {
-    /// The request is refused with 503 and has no effect.
+    /// Per thousand requests, how many are refused with status 503 and have no effect.
     pub(crate) refuse: u32,
-    /// The write takes effect, but the response is 500.
+    /// Per thousand writes, how many take effect but are answered with status 500.
     pub(crate) lose: u32,
-    /// A create gets 409, although no other writer has created the object.
+    /// Per thousand requests to create an object, how many get status 409, although no other writer has created it.
     pub(crate) conflict: u32,
-    /// The request takes effect long after its caller has timed out.
+    /// Per thousand requests, how many take effect long after their caller has timed out.
     pub(crate) late: u32,
-    /// A create is executed again later, as if a proxy had sent the request twice.
+    /// Per thousand requests to create an object, how many are executed again later, as if a proxy had sent them twice.
     pub(crate) twice: u32,
 }
 

@@ -35,10 +35,11 @@ use crate::world::etcd::SimEtcd;
 use crate::world::store::SimStore;
 use crate::world::{ProcessId, World};
 
-/// How long the end marker of a write-ahead log is kept (`log.tombstone-keep`). A run lasts longer than this, and clock errors stay below a
-/// quarter of it.
+/// How long the end marker of a write-ahead log is kept (`log.tombstone-keep`). It is short enough to elapse within a run, but more than
+/// four times the usual error of a simulated clock.
 pub(crate) const TOMBSTONE_KEEP: Duration = Duration::from_secs(120);
-/// How long the files of a removed block are kept. A run lasts longer than this, and clock errors stay below a quarter of it.
+/// How long the files of a block are kept after its removal from the catalog. It is short enough to elapse within a run, but more than four
+/// times the usual error of a simulated clock.
 pub(crate) const DELETE_DELAY: Duration = Duration::from_secs(80);
 const LEASE_TTL: Duration = Duration::from_secs(4);
 const COMMIT_WITHIN: Duration = Duration::from_secs(120);

@@ -27,7 +27,8 @@ struct Candidate {
 }
 
 impl GroupPoints {
-    /// Adds a value to a bucket. `count` is 0 if its profile has already been counted in another series.
+    /// Adds `value` to the sum of a time bucket, and `count` to its number of profiles. `count` is 0 if the value belongs to a profile that
+    /// was already counted in another series.
     pub(super) fn add(&mut self, bucket: u64, value: i64, count: u64) {
         let (sum, profiles) = self.sums.entry(bucket).or_default();
         *sum = sum.wrapping_add(value);

@@ -11,8 +11,8 @@ use crate::{FunctionAndLineNumber, SymbolSource, name_unsymbolised_frame};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
-/// Flag: this frame and the frames that it calls can be shown. Either a `show_from` rule matches, which hides the callers above the match,
-/// or the filter has no such rule.
+/// Flag: the visible part of a stack can start at this frame. A `show_from` rule hides all callers above the frame that it matches, so the
+/// flag is set where such a rule matches. If the filter has no such rule, all frames have the flag.
 pub(super) const STARTS: u32 = IGNORED << 1;
 /// Flag: a `prune_from` rule matches, so the frames that this frame calls are removed.
 pub(super) const PRUNES: u32 = IGNORED << 2;
@@ -21,7 +21,8 @@ pub(super) const NAMED: u32 = IGNORED << 3;
 /// Flag: the frame is hidden. Either a `hide` rule matches, or the filter shows only the user's own code and the frame is from a library or
 /// runtime.
 const HIDDEN: u32 = IGNORED << 4;
-/// Flag: a `show` rule matches, or the filter has no such rule.
+/// Flag: the filter's `show` rules, which keep only the frames that they match, allow this frame. If there is no such rule, all frames have
+/// the flag.
 const SHOWN: u32 = IGNORED << 5;
 /// Flag: the rules have been evaluated. Without it, a cached result with no other flags would look like an unused cache slot.
 const TESTED: u32 = IGNORED << 6;
@@ -108,8 +109,8 @@ impl<'a> StackFilterLocationMatcher<'a> {
         false
     }
 
-    /// Applies the rules to the frames of one location. As in pprof, `focus` and `ignore` are tested on all frames,
-    /// while each action that removes frames applies only to the frames that earlier actions have kept.
+    /// Applies the filter's rules to the frames of one location. As in pprof, `focus` and `ignore` rules are tested on all frames, even on
+    /// hidden ones. In contrast, `show_from` and `prune_from` rules apply only to the frames that `hide` and `show` rules have kept.
     fn match_location(&mut self, location: u32) -> MatchedLocation {
         let view = self.symbols.location(location);
         let (lines, mut flags) = if view.lines.is_empty() {

@@ -1,4 +1,5 @@
-//! Interns all stacks of another symbol source, to merge blocks or to add up their samples.
+//! Copies stacks and their symbols from another source into a symbol table, without duplicates. This is needed to merge blocks, and to add
+//! up the samples of several blocks.
 
 use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};

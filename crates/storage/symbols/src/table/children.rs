@@ -40,7 +40,7 @@ pub(super) struct ChildIndex {
 }
 
 impl ChildIndex {
-    /// Returns the id of the node with this edge.
+    /// Returns the id of the child of `edge.parent` that has the label `edge.label`, or `None` if there is no such child.
     #[inline(always)]
     pub(super) fn find(&self, nodes: &AppendVec<impl Node>, edge: Edge) -> Option<u32> {
         let next = edge.parent + 1;

@@ -56,7 +56,7 @@ pub(super) struct FingerprintIndex {
 }
 
 impl FingerprintIndex {
-    /// Appends the id of each fingerprint to `ids`, or [`UNKNOWN`].
+    /// Looks up each fingerprint, and appends its id to `ids`. For a fingerprint that is not in the index, it appends [`UNKNOWN`].
     pub(super) fn find_all(&self, prints: &[Fingerprint], ids: &mut Vec<u32>) {
         let start = ids.len();
         let mask = self.slots.len().saturating_sub(1);
@@ -80,7 +80,8 @@ impl FingerprintIndex {
         at
     }
 
-    /// Adds a fingerprint. It may already be present, if it occurred twice in one call of [`find_all`](Self::find_all).
+    /// Stores the id for a fingerprint, replacing any existing entry. An entry can exist if a new fingerprint occurred twice in one call of
+    /// [`find_all`](Self::find_all), which then reported both as unknown.
     pub(super) fn insert(&mut self, print: Fingerprint, id: u32) {
         if self.used * 4 >= self.slots.len() * 3 {
             let larger = Self { slots: vec![([0; 16], UNKNOWN); (self.slots.len() * 2).max(4)], used: 0 };
