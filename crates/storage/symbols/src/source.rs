@@ -32,7 +32,7 @@ pub struct FunctionAndLineNumber {
 pub struct LocationView<'a> {
     /// The id of the mapping (the loaded binary) in the [`SymbolSource`] that returned this location.
     pub mapping: u32,
-    /// Address; 0 for symbolised locations.
+    /// The address of the code, or 0 if it is unknown or was dropped.
     pub address: u64,
     /// pprof's `is_folded`: several symbols share this address, for example after identical code folding.
     pub is_folded: bool,
