@@ -20,8 +20,8 @@ struct Known {
     /// If true, the first part of a profile type ID must also equal the name of this kind of measurement. This separates `mutex` from
     /// `block`, because both have the sample type `delay`.
     is_named: bool,
-    /// Patterns of the form `name:sample_type` for types that measure something similar. Each of the two parts matches
-    /// as a prefix.
+    /// Patterns for profile types that measure something similar to this kind, such as CPU samples for CPU time. Each has the form
+    /// `name:sample_type`, and both parts match as prefixes. For example, `process_cpu:sample` matches `process_cpu:samples:count`.
     family: &'static [&'static str],
 }
 
@@ -121,14 +121,14 @@ impl Known {
         KNOWN.iter().find(|known| known.rank(id).is_some())
     }
 
-    /// Returns the index in `sample_types` of the sample type of the profile type `id`. Returns `None` if that profile type is not of this
-    /// kind.
+    /// Looks up the profile type `id` in this kind's `sample_types`, and returns the position of its sample type. Returns `None` if the
+    /// profile type is not of this kind.
     fn rank(&self, id: &str) -> Option<usize> {
         let [name, sample_type, unit] = parts(id);
         let sample_type = sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase();
         let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
-        // tcmalloc uses the same sample type for allocations and for memory in use, but only the latter is a snapshot. So `id` and this
-        // kind's usual type must either both be snapshots, or both not be.
+        // tcmalloc uses the same sample type for allocations and for memory in use, so the sample type alone cannot tell them apart. Only
+        // memory in use is a snapshot. So also require that `id` is a snapshot type exactly if this kind's usual type is one.
         self.sample_types
             .iter()
             .position(|one| *one == sample_type)
@@ -159,9 +159,9 @@ impl<'a> Measurement<'a> {
 /// A kind of measurement, and the stored types that hold it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeasurementKind {
-    /// The name that [`resolve_profile_types`] resolves to these types.
+    /// The name of the kind, such as `cpu`. Passing it to [`resolve_profile_types`] returns `types`.
     pub name: String,
-    /// The type IDs, never empty.
+    /// The IDs of the stored profile types that hold this kind of measurement. Never empty.
     pub types: Vec<String>,
 }
 

@@ -5,7 +5,8 @@ pub(crate) fn format_words(text: &str) -> String {
     text.split(' ').map(format_text).collect::<Vec<_>>().join(" ")
 }
 
-/// Escapes an amount or a single word for Markdown. It can contain a unit or a name that comes from a profile.
+/// Escapes a formatted amount or a single word for Markdown. Even an amount needs this, because its unit can come from a profile and
+/// contain any character.
 pub(crate) fn format_text(text: &str) -> String {
     let is_plain = |char: char| char.is_alphanumeric() || " ./,:%()+−".contains(char);
     if text.chars().all(is_plain) && !text.contains("://") && !text.contains("www.") {
@@ -25,7 +26,8 @@ pub(crate) fn format_code(name: &str) -> String {
             char => char,
         })
         .collect();
-    // A backslash before `|` would cancel the backslash that escapes the `|`. Only HTML entities can express both characters.
+    // In a Markdown table, `|` is escaped as `\|`. If the name already has a backslash before the `|`, the two backslashes would cancel
+    // out. So write such a name with HTML entities.
     if plain.contains("\\|") {
         let html = |char: char| if char.is_ascii_punctuation() { format!("&#{};", char as u32) } else { char.into() };
         return format!("<code>{}</code>", plain.chars().map(html).collect::<String>());

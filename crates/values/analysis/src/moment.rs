@@ -64,7 +64,8 @@ fn offset_at(at: i128, time_zone: UtcOffsetFn) -> i128 {
     i128::from(time_zone(saturate(at.div_euclid(1_000_000)))) * 1_000_000
 }
 
-/// Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds.
+/// Parses a point in time that is written as a number. Eight digits are a date, such as `20261122`. Other numbers are Unix times:
+/// milliseconds with 13 digits, microseconds with 16, nanoseconds with 19, and otherwise seconds.
 fn parse_number(text: &str, time_zone: UtcOffsetFn) -> Option<i128> {
     let text: String = text.chars().filter(|char| !matches!(char, ' ' | '_' | ',')).collect();
     let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));

@@ -63,7 +63,7 @@ impl Prices {
         (self.gib_hour > 0.0).then(|| self.to_yearly_cost(bytes / GIB * self.gib_hour * HOURS_PER_YEAR))
     }
 
-    /// Creates a yearly cost from an amount in this currency, and formats it.
+    /// Creates a yearly cost from an amount in the currency of these prices, and formats it for display.
     pub fn to_yearly_cost(&self, amount_per_year: f64) -> YearlyCost {
         let text = match amount_per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
@@ -98,7 +98,7 @@ impl Default for Prices {
     }
 }
 
-/// Formats an amount that is not negative with two significant digits, but with no parts of a cent: `0.05`, `4.80`, `48`, `12,000`.
+/// Formats a non-negative amount of money, rounded to two significant digits but at least to whole cents: `0.05`, `4.80`, `48`, `12,000`.
 fn format_amount(amount: f64) -> String {
     if amount == 0.0 {
         return "0".to_owned();

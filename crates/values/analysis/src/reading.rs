@@ -45,7 +45,7 @@ const COVERED_PART_MIN: f64 = 0.8;
 /// every five minutes is 10 %, and so gets no warning.
 const PROFILED_PART_MIN: f64 = 0.09;
 
-/// How the value of a [`AggregatedProfileValue`] is aggregated: as a rate, an average or a sum.
+/// How the value of an [`AggregatedProfileValue`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[schemars(rename = "Measure")]
@@ -77,7 +77,7 @@ pub struct AggregatedProfileValue {
     pub processes: f64,
     /// Whether `value` is a rate, an average or a sum.
     pub measure: AggregationMethod,
-    /// The number to show.
+    /// The main number to show. A rate or a sum is that of all processes together. An average, such as memory in use, is per process.
     pub value: f64,
     /// The unit of `value`, such as `cores`, `bytes/s` or `bytes`.
     pub value_unit: String,
@@ -161,8 +161,8 @@ struct Cohort {
     process_ms_by_step: OnceLock<Vec<f64>>,
 }
 
-/// The processes that contribute to one group of a group-by query. `cohorts` has the indexes of their [`Cohort`]s, the sets of processes
-/// with equal group-by values.
+/// The processes and sums that contribute to one group of a group-by query. A [`Cohort`] is a set of processes with equal group-by values,
+/// and `cohorts` has the indexes of those that contribute.
 #[derive(Debug, Default)]
 struct GroupTally {
     /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::processes`.
@@ -288,8 +288,8 @@ impl AggregatedProfileValues {
                 let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
                 (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
             };
-            // In the key, `None` means that the label differs between the samples of one push. `Some(None)` means that the process lacks
-            // the label.
+            // The key has one entry per group-by label. `None` means that the label differs between the samples of one push. `Some(None)`
+            // means that the process lacks the label.
             let key: Vec<Option<Option<&str>>> = group_by.iter().enumerate().map(value).collect();
             let number = *numbers.entry(key).or_insert_with_key(|key| {
                 self.cohorts.push(Cohort { is_split: key.contains(&None), ..Cohort::default() });
@@ -501,8 +501,8 @@ impl AggregatedProfileValues {
 pub(crate) fn coverage_note(measure: AggregationMethod, covered_ms: f64, range_ms: f64) -> Option<QueryResultCaveat> {
     let measure = match measure {
         AggregationMethod::Rate => "rate",
-        // A single snapshot, such as an uploaded heap profile, covers almost no time. A warning about that would not help, so require at
-        // least a second.
+        // A single snapshot, such as an uploaded heap profile, covers almost none of the queried range. Warning about that would not help,
+        // so warn only if the profiles cover at least a second.
         AggregationMethod::Average if covered_ms >= 1000.0 => "average",
         AggregationMethod::Average | AggregationMethod::Sum => return None,
     };

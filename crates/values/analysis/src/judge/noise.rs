@@ -14,16 +14,16 @@ pub(crate) const ROBUST_COUNT_MIN: usize = 8;
 pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
 /// A measured variance counts as clearly larger than an expected one if the difference is at least this many standard errors.
 const CLEARLY: f64 = 2.0;
-/// The statistical efficiency of a median compared with a mean. An estimate from the median of `n` values counts as having this fraction of
-/// `n` as its degrees of freedom.
+/// The statistical efficiency of a median compared with a mean. For example, a variance that is estimated from the median of 100 values
+/// gets only 40 degrees of freedom.
 const MEDIAN_EFFICIENCY: f64 = 0.4;
 /// Values that deviate by more than this many standard errors are left out of trimmed estimates. `TRIMMED_SQUARE` is
 /// the mean square of a standard normal value after that trimming.
 pub(crate) const TRIM_STANDARD_ERRORS: f64 = 2.7;
 const TRIMMED_SQUARE: f64 = 0.943;
 
-/// A function's cost per unit of traffic in the baseline or the candidate, with one row per time slice or process. Each row holds that cost
-/// and its weight, which is the amount of traffic.
+/// A function's cost per unit of traffic in one of the two compared sets of profiles, the baseline or the candidate. There is one row per
+/// time slice or process. A row holds that cost, and the amount of traffic as its weight.
 #[derive(Default)]
 pub(crate) struct WeightedLevels(Vec<(f64, f64)>);
 
@@ -39,7 +39,7 @@ impl WeightedLevels {
         Self(rows.collect())
     }
 
-    /// Takes one cost per time slice or process, and gives them all the same weight.
+    /// Creates the rows from one cost per time slice or process. All rows get the same weight.
     pub(crate) fn from_levels(levels: impl Iterator<Item = f64>) -> Self {
         Self(levels.map(|level| (level, 1.0)).collect())
     }
@@ -59,8 +59,8 @@ impl WeightedLevels {
         let mut value = 0.0;
         let mut squares = 0.0;
         for (level, weight) in self.0.iter().map(|(level, work)| (level, work / whole)) {
-            // A row with a large weight pulls the mean towards itself, so its deviation looks too small. Dividing by `1 - weight` corrects
-            // that.
+            // A time slice or process with a large weight pulls the mean towards itself, so its deviation from the mean looks too small.
+            // Dividing by `1 - weight` corrects that.
             value += ((level - mean) * weight).powi(2) / (1.0 - weight).max(0.05);
             squares += weight * weight;
         }
@@ -86,8 +86,8 @@ impl WeightedLevels {
         (squares * (1.0 - CLEARLY / count.sqrt()) - self.jumps().sum::<f64>()).max(0.0) / count
     }
 
-    /// Estimates the variance of the mean that is due to short-term jitter. It uses medians, so that a few unusual time slices do not count
-    /// as noise. In a benchmark, such slices are its phases or periodic jobs, which are part of the load.
+    /// Estimates how much short-term jitter adds to the variance of the mean cost. It uses medians, so that a few unusual time slices do
+    /// not count as noise. In a benchmark, for example, such slices come from its phases or periodic jobs, which are part of the load.
     pub(crate) fn jitter(&self) -> Variance {
         let middle = quantile(self.0.iter().map(|row| row.0), 0.5);
         let count = self.0.len() as f64;
@@ -107,7 +107,7 @@ pub(crate) struct Variance {
 }
 
 impl Variance {
-    /// Adds an independent variance. The degrees of freedom are those of Welch and Satterthwaite.
+    /// Returns the variance of the sum of two independent quantities. Its degrees of freedom come from the Welch-Satterthwaite equation.
     pub(crate) fn plus(self, other: Self) -> Self {
         if self.value <= 0.0 || other.value <= 0.0 {
             return if other.value > 0.0 { other } else { self };

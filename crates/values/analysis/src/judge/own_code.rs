@@ -1,8 +1,8 @@
 //! Identifies a program's *own code*: the functions that its authors wrote, as opposed to libraries and the runtime.
 //!
-//! A name alone is weak evidence. A little-known library looks like own code, and the profilers of Node.js and Python store the file
-//! separately from the name. The stack filter `own` of queries knows more: it also uses files, binaries and the tenant's corrections. So
-//! callers query for the functions that pass this filter. If that returns nothing, own code is guessed from names.
+//! A function's name alone is weak evidence. A little-known library looks like own code, and names from Node.js and Python do not include
+//! the file. Queries have a more reliable stack filter, `own`, which also uses files, binaries and the tenant's corrections. So users of
+//! this module first query for the functions that pass that filter. Only if there are none is own code guessed from names.
 
 use std::sync::OnceLock;
 
@@ -30,8 +30,8 @@ impl ApplicationFunctions {
 
     pub(crate) fn contains(&self, function: &Function) -> bool {
         let is_listed = if self.names.is_empty() { function.looks_own } else { self.names.contains(&function.name) };
-        // Functions of the runtime never count as application code, even if they are in `names`. The CLI adds the garbage collector to the
-        // application code only to keep its samples from being filtered out.
+        // Functions of the runtime never count as application code, even if they are in `names`. They can be listed there because the CLI
+        // adds the garbage collector, so that its samples are not filtered out.
         is_listed && function.work.is_none() && !is_task_frame(&function.name)
     }
 
@@ -41,8 +41,8 @@ impl ApplicationFunctions {
         package_of(&function.name) == NO_PACKAGE && !self.has_bare_names()
     }
 
-    /// Whether the set contains functions without a package. If so, the stack filter `own` must have recognised application code by its
-    /// source files. A name without a package that is not in the set is then known to be a library.
+    /// Whether any of these application functions has a name without a package. If so, the stack filter `own` was able to classify such
+    /// names by their source files. Any other name without a package must then belong to a library.
     fn has_bare_names(&self) -> bool {
         *self.has_bare_names.get_or_init(|| self.names.iter().any(|name| package_of(name) == NO_PACKAGE))
     }

@@ -22,7 +22,8 @@ const SHORT_NAMES_MIN: usize = 3;
 /// The call paths that were added, renamed or replaced between the baseline and the candidate.
 #[derive(Debug, Default)]
 pub(crate) struct Replacements {
-    /// The subtrees of vanished callees and of the new callees that replace them, as ascending ranges of node numbers.
+    /// The call subtrees of callees that have vanished in the candidate, and of the new callees that replace them. Each subtree is a range
+    /// of node numbers, and the ranges are in ascending order.
     pub(crate) paths: Vec<Range<usize>>,
     /// One entry for each call tree node that calls new functions in the candidate. The first number is the node of its costliest new
     /// callee. The second is the node of its costliest callee that has vanished, if there is one.
@@ -45,8 +46,9 @@ impl Replacements {
         let mut found = Self { is_minified, ..Self::default() };
         let mut callers = vec![0];
         while let Some(caller) = callers.pop() {
-            // Both arrays have one entry for the baseline and one for the candidate. `costliest` is the costliest callee that clearly
-            // occurs only there. `shares` is the summed share of all callees that occur only there.
+            // Compare the callees of `caller`. In both arrays, index 0 is the baseline and index 1 the candidate. `costliest[0]` is the
+            // costliest callee that clearly occurs only in the baseline. `shares[0]` is the share of the total cost of all callees that
+            // occur only in the baseline.
             let mut costliest = [None::<usize>; 2];
             let mut shares = [0.0; 2];
             let mut differing = Vec::new();

@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::waste::rules::{COLLECTORS, matches};
 
-/// The name of V8's frame for garbage collection. The collector functions of other runtimes are also judged together
-/// under this name.
+/// The name of the stack frame that V8 records for garbage collection. In a comparison, the garbage collector functions of other runtimes
+/// are also combined under this name.
 pub(crate) const COLLECTOR: &str = "(garbage collector)";
-/// Further functions of garbage collectors, in addition to `COLLECTORS`, the list that the rules for wasted CPU time use.
+/// Names of garbage collector functions that are recognised in addition to those in `COLLECTORS`. That list is shared with the rules that
+/// detect wasted CPU time.
 const OTHER_COLLECTORS: &[&str] =
     &[COLLECTOR, "VM_GenCollectForAllocation::doit", "VM_ParallelGCFailedAllocation::doit", "gc_collect_main"];
 const COMPILERS: &[&str] =

@@ -8,7 +8,7 @@ const ROUNDING: f64 = 1e-6;
 /// to compute.
 const FREEDOM_MAX: f64 = 10_000.0;
 
-/// The result of testing a difference.
+/// The result of a statistical test of whether a cost differs between the baseline and the candidate.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct TestResult {
     /// The candidate's value minus the baseline's value.
@@ -42,8 +42,8 @@ impl TestResult {
         [self.difference - reach, self.difference + reach]
     }
 
-    /// Returns how small the standard error would have to be for this difference to be significant at the significance level `level`.
-    /// Getting there requires more profiles, so the calculation assumes twice the current degrees of freedom.
+    /// Returns the largest standard error at which this difference would be significant at the significance level `level`. A smaller error
+    /// requires more profiles, so the calculation assumes twice the current degrees of freedom.
     pub(crate) fn find_deciding_error(&self, level: f64) -> f64 {
         self.difference.abs() / quantile(level, 2.0 * self.freedom)
     }

@@ -1,4 +1,4 @@
-//! The kinds of measurement that are checked for findings, and the smallest change of each that is reported.
+//! The resources, such as CPU time, that are checked for regressions or leaks, and the smallest change of each that is reported.
 
 use flamelake_model::is_snapshot_type;
 
@@ -6,7 +6,7 @@ use crate::kind::{is_same_measurement, most_common_profile_type};
 
 const MIB: f64 = 1_048_576.0;
 
-/// The quantity that a profile type measures, among those that are checked for findings.
+/// A resource, such as CPU time or memory in use, that is checked for regressions or leaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MeasuredResource {
     /// CPU time in nanoseconds.
@@ -29,7 +29,8 @@ impl MeasuredResource {
     /// The measurements in which a release is checked for regressions, the most important first.
     pub const CHECKED_FOR_REGRESSIONS: [Self; 3] = [Self::Cpu, Self::Wall, Self::Allocations];
 
-    /// Classifies a profile type ID. Returns `None` for a type that is not checked for findings.
+    /// Returns the resource that the profile type with this ID measures. Returns `None` for a type that is not checked for regressions or
+    /// leaks.
     pub fn from_profile_type(profile_type: &str) -> Option<Self> {
         let is = |kind: &str| is_same_measurement(profile_type, most_common_profile_type(kind));
         let mut parts = profile_type.split(':');
@@ -73,7 +74,8 @@ impl MeasuredResource {
         if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }
 
-    /// Returns how much a process must grow between two restarts for a leak to be reported, in bytes or goroutines.
+    /// Returns the smallest growth of a process's memory (in bytes) or goroutine count that is reported as a leak. The growth is measured
+    /// between two restarts.
     pub(crate) fn rise_min(self) -> f64 {
         match self {
             Self::Goroutines => 30.0,

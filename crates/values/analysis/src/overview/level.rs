@@ -34,7 +34,7 @@ pub struct DeviationFromUsualLevel {
     pub is_spike: bool,
 }
 
-/// The usual level of a series.
+/// The usual value of a time series, and how much the series normally varies around it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct UsualTimeSeriesLevel {
     /// The median of the values of the time series.

@@ -35,7 +35,7 @@ pub const REQUEST_HANDLER_STACK_FILTER: &str =
 pub enum ServiceOverviewTopic {
     /// Time on a CPU.
     Cpu,
-    /// Any other time: locks, channels, input and output, or wall-clock time.
+    /// Time other than CPU time: waiting for locks, channels or I/O, and wall-clock time.
     Waiting,
     /// Memory that was allocated.
     Allocations,

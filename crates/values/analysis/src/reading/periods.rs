@@ -56,7 +56,7 @@ pub struct ConsecutivePushes {
     /// The factor that extrapolates `sum` to the whole period. For example, it is 6 for a profile of 10 s that
     /// represents a minute.
     pub weight: f64,
-    /// When the profile that ends last in this period ended, in Unix milliseconds.
+    /// The latest end time of any profile in this period, in Unix milliseconds.
     end_ms: i64,
     /// The time between two pushes of the process, in milliseconds. It is set only in the first period after the process started or resumed
     /// pushing, and is 0 in other periods.
@@ -146,13 +146,13 @@ impl Rhythm<'_> {
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
-    /// Estimates the time between the process's pushes, in milliseconds, at the start of the batch at index `at`.
+    /// Estimates the push interval of the process, in milliseconds, at the start of the batch of pushes with index `at`.
     fn opening(&self, at: usize) -> Option<i64> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// Estimates the time between the process's pushes, in milliseconds, at the end of the batch at index `at`. If the batch has only one
-    /// push, the two previous gaps between batches are considered. The shorter one is used, because the longer may include a restart.
+    /// Estimates the push interval of the process, in milliseconds, at the end of the batch of pushes with index `at`. If the batch has
+    /// only one push, uses the shorter of the two previous gaps between batches. The longer gap may include a restart.
     fn closing(&self, at: usize) -> Option<i64> {
         let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
         self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
@@ -240,8 +240,8 @@ pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> 
     {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
-        // The processes in the precomputed sum stop profiling at different times, so its last period has no clear end. Choose the end so
-        // that the number of processes running at once is the same as in the previous period.
+        // This sum covers many processes, which stop profiling at different times, so its last period has no clear end. Choose the end so
+        // that as many processes run at once as in the previous period.
         let even_ms = |before: &ConsecutivePushes| {
             first_ms
                 + (before.represented_duration_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64)
@@ -297,9 +297,11 @@ pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -
     summaries.iter().map(period).collect()
 }
 
-/// Returns the time spans that are covered by at least one of the periods. It also lengthens the periods of processes that ran when such a
-/// span began or ended. For example, suppose that a process pushes every 15 s, and first pushes 10 s into a span. Its first period is then
-/// extended back to the start of the span.
+/// Returns the time spans that at least one of the `periods` covers. If a process was already running at the start of a span, or still
+/// running at its end, extends its period to that edge.
+///
+/// For example, suppose that a process pushes every 15 s, and first pushes 10 s into a span. Its first period is then extended back to the
+/// start of the span.
 pub(super) fn extend_to_edges(periods: &mut [&mut ConsecutivePushes], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
     let span_of = |period: &ConsecutivePushes| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;

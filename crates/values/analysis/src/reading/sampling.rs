@@ -7,8 +7,8 @@ use super::{ProcessPushHistory, QueryResultCaveat};
 
 /// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied.
 ///
-/// `labels` is the number of group-by labels in the query. The key of each group has that many values, followed by a JSON annotation with
-/// the kept fraction. This function removes the annotation from each key.
+/// The key of each group starts with the values of the group-by labels, and `labels` is their number. A JSON annotation with the kept
+/// fraction can follow. This function removes the annotation from each key.
 pub(super) fn take_kept_share(groups: &mut Vec<GroupSampleSums>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {

@@ -22,8 +22,8 @@ const RATE_TOLERANCE: f64 = 0.02;
 /// is enough.
 const FINE_TOLERANCE: f64 = 0.0005;
 const FEW_PROCESSES: usize = 4;
-/// A process's *rhythm* is how often it pushes, and how long each profile lasts. Two weights or push intervals belong to different rhythms
-/// if they differ by more than this fraction.
+/// The largest relative difference at which two weights, or two push intervals, still count as the same push rhythm. A process changes its
+/// rhythm when it changes how often it pushes or how long its profiles last.
 const RHYTHM_TOLERANCE: f64 = 0.25;
 /// Snapshots that are closer together than this are assumed to be manual uploads, whose interval is meaningless.
 const INTERVAL_MIN_MS: f64 = 1000.0;
@@ -100,9 +100,9 @@ impl AggregatedProfileValues {
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance =
             if is_few && !self.has_sums_over_multiple_processes() { FINE_TOLERANCE } else { RATE_TOLERANCE };
-        // Avoid extra queries for very short sequences of pushes. In a large service, some process has always just started, and its first
-        // few pushes have an unusual weight. Each distinct weight needs its own query. So give such pushes the weight of another group, if
-        // they contribute very little and the query reads precomputed sums over many processes.
+        // Each distinct weight needs its own query. In a large service, some process has always just started, and its first few pushes have
+        // an unusual weight. To save queries, such short runs of pushes join the group of another weight. This is done only if they
+        // contribute very little, and the query reads precomputed sums over many processes.
         let all = || members.iter().map(|(_, _, run)| run);
         let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
@@ -123,7 +123,7 @@ impl AggregatedProfileValues {
         let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| EqualWeightProfiles {
             part,
             ranges: (floors.len() > 1).then_some(ranges),
-            // This mean weight keeps the total of the group exact, although the weights within it differ slightly.
+            // Use the mean weight of the group's profiles. Their weights differ slightly, but the mean still gives the group's exact total.
             factor: self.scale() * if sum == 0.0 { 1.0 } else { weighted_sum / sum },
         };
         weight_groups.into_iter().map(weight_group).collect()
