@@ -87,7 +87,8 @@ fn of_text(text: &str) -> Result<ProfileFileFormat, FormatDetectionError> {
     structured(text).unwrap_or_else(|| stacks(text).map_err(|error| foreign::report(text).unwrap_or(error)))
 }
 
-/// Detects the text formats that can be recognised from their beginning. `None` if the text may be plain stacks.
+/// Detects the text formats that have a distinctive structure or header, such as JSON or `perf script` output. Returns `None` if none
+/// matches. The text may then still be folded stacks, or one stack per line.
 pub(crate) fn structured(text: &str) -> Option<Result<ProfileFileFormat, FormatDetectionError>> {
     let is_found = |is_recognised: fn(&str) -> bool, format| is_recognised(text).then_some(Ok(format));
     // Check for Go text first, because a goroutine dump may be preceded by log output of any kind.

@@ -93,7 +93,7 @@ fn time_range(timeline: &serde_json::Value) -> (i64, i64) {
     (start, start.saturating_add(seconds("durationDelta").saturating_mul(steps).saturating_mul(SECOND_NS)))
 }
 
-/// A bar's horizontal extent and its node in the stacks.
+/// One bar of the flame graph: where it starts and ends horizontally, and its node in the tree of stacks.
 struct Bar {
     start: i64,
     end: i64,
@@ -118,7 +118,7 @@ fn add_bars(stacks: &mut Stacks, bars: &Bars) -> Result<bool, FormatError> {
             let Some(((name, start), end)) = name.zip(start).zip(end) else { return Ok(false) };
             x = end;
             let mut node = ROOT;
-            // The first level is the total, which is not a stack frame.
+            // The first level of a flame graph is the bar for the total, which is not a stack frame. Only deeper bars become nodes.
             if depth > 0 {
                 while parents.get(parent).is_some_and(|one| one.end < end || one.end <= start) {
                     parent += 1;

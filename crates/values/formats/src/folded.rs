@@ -36,8 +36,8 @@ pub(crate) fn parse_folded(text: &str, limits: DecodeLimits) -> Result<FoldedSta
     }
 }
 
-/// Parses folded stacks, scaling each count by `per_count`. If `per_count` is 1, returns `None` at
-/// the first fractional count.
+/// Parses folded stacks and multiplies each count by `per_count`. Returns `None` if `per_count` is 1 and a count is fractional, such as
+/// 0.5. The caller then retries with a larger factor.
 fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<FoldedStacks>, FormatError> {
     let mut folded =
         FoldedStacks { stacks: Stacks::new(limits, text.len()), per_count, skipped: SkippedParts::default() };
@@ -51,7 +51,7 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         }
         let (stack, count) = match split(line) {
             Some(parts) => parts,
-            // Samplers write a bare count for a thread without a stack.
+            // The line is only a count. Profilers write such a line for samples that have no stack.
             None if Count::parse(line).is_some() => (NO_STACK, line),
             None => {
                 folded.skipped.add_line(at);
@@ -154,7 +154,8 @@ impl Count {
         if let Ok(whole) = text.parse() {
             return Some(Self::Whole(whole));
         }
-        // awk writes large sums as 1e+09. `inf` and `nan` parse as floats too, but here they are names.
+        // Accept exponents, because awk writes large sums as `1e+09`. Reject `inf` and `nan`: they parse as floats, but in a stack they are
+        // function names.
         let is_number = text.bytes().all(|byte| byte.is_ascii_digit() || b".eE+-".contains(&byte));
         let value = text.parse::<f64>().ok().filter(|value| is_number && value.is_finite())?;
         let is_whole = value.fract() == 0.0 && value.abs() < i64::MAX as f64;
@@ -189,7 +190,8 @@ fn unquoted(stack: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether the last word of the stack is a count too.
+/// Whether `stack`, a line whose count has been removed, still ends in a count. This is true for a line with two counts, such as `main;work
+/// 3 5`.
 fn ends_in_count(stack: &str) -> bool {
     stack.ends_with(|c: char| c.is_ascii_digit()) && split(stack).is_some_and(|(_, word)| Count::parse(word).is_some())
 }

@@ -11,9 +11,9 @@ pub enum ProfileFileFormat {
     Folded,
     /// One stack per line, each counted once.
     Lines,
-    /// A binary prefix tree whose nodes are stack frames.
+    /// A prefix tree with one node per stack frame, in a binary encoding.
     Tree,
-    /// A binary prefix tree over the bytes of folded stacks.
+    /// A prefix tree over the text of folded stacks, in a binary encoding. Unlike in `Tree`, a node can hold any part of that text.
     Trie,
     /// Speedscope's JSON.
     Speedscope,

@@ -172,7 +172,8 @@ fn read_records(text: &str, kind: Kind<'_>, rows: &mut Rows, skipped: &mut Skipp
 /// required.
 fn frame(line: &str, rows: &mut Rows) -> Result<Option<u32>, DecodeError> {
     let (address, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-    // Threads that the runtime starts have only the address 0.
+    // Skip lines that are not frames. This includes the address 0, which is the only entry in the stack of a thread that the Go runtime
+    // started.
     if !address.starts_with("0x") || address == "0x0" {
         return Ok(None);
     }

@@ -11,8 +11,8 @@ use flamelake_pprof::ProfileHeader;
 const TYPES: [(&str, &str); 4] =
     [("alloc_objects", "count"), ("alloc_space", "bytes"), ("inuse_objects", "count"), ("inuse_space", "bytes")];
 
-/// Parses the sampled counts of objects and bytes at the start of a text, and scales them up to estimated totals. Returns the four totals
-/// in the order of the sample types of [`head`], and the rest of the text.
+/// Parses `objects: bytes [objects: bytes]` at the start of `text`, and scales these sampled counts up to estimated totals. Returns
+/// `[alloc_objects, alloc_space, inuse_objects, inuse_space]` and the rest of the text.
 pub(crate) fn parse(text: &str, rate: i64) -> Option<([i64; 4], &str)> {
     let (in_use, rest) = text.split_once('[')?;
     let (allocated, rest) = rest.split_once(']')?;

@@ -113,7 +113,7 @@ impl<'a> AddressBook<'a> {
         let mut book = Self::default();
         for (_, line) in content(text).take_while(|(_, line)| !line.starts_with(HEADER)) {
             let Some((address, names)) = line.split_once(char::is_whitespace) else { continue };
-            // jeprof repeats the address if it finds no name.
+            // Skip addresses without a name. For those, jeprof writes the address again in place of the name.
             let Some(address) = hex(address).filter(|_| !names.trim_start().starts_with("0x")) else { continue };
             let names = split_inlined(names.trim_start());
             let is_allocator = names
@@ -132,8 +132,8 @@ impl<'a> AddressBook<'a> {
     /// Resolves the addresses of a stack to frames, leaf first. The allocator's frames are omitted,
     /// so that the memory becomes the self cost of the calling function.
     fn stack(&self, addresses: &[u64], rows: &mut Rows, limits: DecodeLimits) -> Result<Vec<u32>, DecodeError> {
-        // Subtract 1 from return addresses to get into the call instruction, which may be the last
-        // instruction of its function.
+        // All addresses except the leaf are return addresses, which point behind the call instruction. If the call ends its function, they
+        // point into the next function. Subtract 1 to get an address inside the call.
         let calls: Vec<u64> =
             addresses.iter().enumerate().map(|(at, address)| address.saturating_sub(u64::from(at > 0))).collect();
         let in_library = calls.iter().take_while(|call| self.mapping(**call).is_some_and(|(_, own)| own.is_allocator));

@@ -63,8 +63,8 @@ pub(crate) fn series(
             break;
         };
         match read_chunk(raw, &mut profiles) {
-            // In a chunk that is still being written, the header and the tables may be
-            // inconsistent.
+            // The JVM was still writing this chunk, so its header may not match its content yet. Skip the chunk as unfinished instead of
+            // rejecting the recording.
             Err(FormatError::Malformed(_)) if raw.is_open() => {
                 profiles.drop_chunk();
                 unfinished = before;

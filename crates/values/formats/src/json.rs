@@ -132,7 +132,8 @@ pub(crate) struct Rounder {
 }
 
 impl Rounder {
-    /// Rounds the next amount. The result saturates.
+    /// Rounds `amount` after adding the rounding error of the previous call. For example, three calls with 0.4 return 0, 1 and 0. The
+    /// result saturates at the limits of `i64`.
     pub(crate) fn round(&mut self, amount: f64) -> i64 {
         let exact = amount + self.left_over;
         let rounded = exact.round();

@@ -57,7 +57,8 @@ const YEAR_2001_NS: i64 = 1_000_000_000_000_000_000;
 /// Limits and options for decoding one request body. Size and count limits must be above zero.
 #[derive(Clone, Copy, Debug)]
 pub struct DecodeLimits {
-    /// Maximum size of a decompressed part, and of the resulting profile as a pprof message.
+    /// Maximum size of one profile in bytes. It applies to a decompressed part of a multipart form, and to the decoded profile, measured as
+    /// a pprof message.
     pub bytes_max: usize,
     /// Maximum number of distinct stacks.
     pub samples_max: usize,
@@ -65,7 +66,7 @@ pub struct DecodeLimits {
     pub depth_max: usize,
     /// Maximum length of a frame's name in the format `tree`.
     pub name_bytes_max: usize,
-    /// Maximum size of a file after decompression. It equals the limit for an uncompressed body.
+    /// Maximum size of an uploaded file after decompression. It equals the size limit of a request body that is sent uncompressed.
     pub body_bytes_max: usize,
     /// Maximum age of a profile. 0 = no limit.
     pub age_max_ns: i64,
@@ -122,8 +123,9 @@ impl IngestQueryParams {
         stated.map_or_else(|| text_type::SuffixProfileType::split_suffix(&self.app.app).0, String::as_str)
     }
 
-    /// Whether the profile comes from an agent rather than from a manual upload. By default, the stacks of agents get no extra frames, such
-    /// as the allocated class in JFR, because existing dashboards depend on those stacks.
+    /// Whether a profiling agent sent the profile, judging by the profiler's name in the request. Otherwise it is a manual upload. Uploads
+    /// get extra stack frames, such as the allocated class in JFR. By default, agents' profiles do not, because existing dashboards depend
+    /// on their stacks.
     pub(crate) fn is_from_agent(&self) -> bool {
         !["", "unknown", "flamelake-push"].contains(&self.spy.as_str())
     }
@@ -143,9 +145,9 @@ impl IngestQueryParams {
         ProfileHeader { time_nanos: self.from_ns, duration_nanos: self.duration_ns(), ..ProfileHeader::default() }
     }
 
-    /// Chooses the start and duration of a profile whose file covers `start_ns` to `end_ns`. The
-    /// query string takes precedence over the file. The request's time is also used if the file's
-    /// clock counts from the boot of its machine.
+    /// Returns the start time and the duration to store for a file that covers `start_ns` to `end_ns`. The request's times are used if the
+    /// query string states a time, or if `start_ns` is too small to be a Unix time. If the request has no duration, the file's duration is
+    /// used.
     pub(crate) fn start_and_duration(&self, start_ns: i64, end_ns: i64) -> (i64, i64) {
         let own_ns = end_ns.saturating_sub(start_ns).max(0);
         if self.has_time || start_ns < YEAR_2001_NS {

@@ -85,7 +85,8 @@ fn decode_ambiguous(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) ->
     }
 }
 
-/// Whether mappings, locations and profiles already reference every attribute, so that none is left for samples.
+/// Whether every entry of the attribute table is referenced by a mapping, a location or a profile. If not, the samples must be what refers
+/// to the remaining entries.
 fn are_attributes_used_elsewhere(export: &Export) -> bool {
     let Some(tables) = &export.dictionary else { return false };
     let mut referenced = vec![false; tables.attribute_table.len()];

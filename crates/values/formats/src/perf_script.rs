@@ -78,7 +78,7 @@ pub(crate) fn series(
             continue;
         }
         let Some(event) = Event::read(line) else {
-            // The line is a warning, or a frame whose event header was cut off.
+            // The line does not start an event. It may be a warning from perf, or a stack frame whose event header was cut off.
             odd += 1;
             if odd == 1 {
                 skipped.report(format!(
@@ -159,14 +159,17 @@ fn measures(
         ("cpu-clock" | "task-clock", Some(periods)) => {
             Ok(vec![(cpu.name, cpu.head(source, Some(period_ns.unwrap_or(1))).0, periods, 1)])
         }
-        // If the output does not include periods, treat each event as one CPU sample, as in the folded-stacks format.
+        // The output does not say how much time or how many cycles each event represents (its period). Treat each event as one CPU sample,
+        // as in folded stacks.
         ("cpu-clock" | "task-clock" | "cycles" | "cpu-cycles", None) => {
             let (head, factor) = cpu.head(source, period_ns);
             Ok(vec![(cpu.name, head, events, factor)])
         }
-        // Store a profile of event counts, with the sample type `samples`. If the output has periods, such as cycles per event, store their
-        // sums as a second profile. The counts show how reliable those sums are. For a tracepoint without periods, the counts use the
-        // event's name as their sample type.
+        // All other events become a profile that counts them, with the sample type `samples`. For a tracepoint without periods, the sample
+        // type is the event's name instead.
+        //
+        // An event's period is the amount that it represents, such as a number of cycles. If the output has periods, their sums become a
+        // second profile.
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());

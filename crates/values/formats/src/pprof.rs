@@ -252,10 +252,10 @@ fn known_name(text: &str) -> Option<&'static str> {
     }
 }
 
-/// The repairs to apply to a message.
+/// The changes to make to an encoded pprof message, to correct the quirks of the SDK that sent it.
 struct Repair<'a> {
     parts: &'a ProfileFields<'a>,
-    /// Rename functions to `<file> <function>`.
+    /// If true, each function's name is prefixed with its source file: `<file> <function>`.
     files: bool,
     /// If true, a function whose source file has an absolute path is also renamed to `<file> <function>`.
     absolute_files: bool,

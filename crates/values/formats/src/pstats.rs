@@ -66,8 +66,8 @@ impl<'a> Reader<'a> {
             .entries(self.document.root)
             .ok_or("the top-level value of the file is not a Python dictionary")?;
         for [key, value] in entries {
-            // Skip keys with a single item. They are markers, such as the one that Python's
-            // sampling profiler writes.
+            // A function's key is a tuple of file, line and name. Skip keys that have only one item: they are markers, such as the one that
+            // Python's sampling profiler writes.
             if self.document.items(*key).is_none_or(|key| key.len() != 1) {
                 self.read_function(*key, *value)
                     .ok_or("an entry of the file does not describe a function with its times and callers")?;
@@ -101,9 +101,9 @@ impl<'a> Reader<'a> {
             self.graph.calls.push(Call { caller, callee, weight });
         }
         if calls > known_calls {
-            // Some calls came from callers that the file does not list. Give them the time that remains after subtracting the known
-            // callers' time. With recursion, the known callers' times overlap, so the remainder can be negative. Therefore give these calls
-            // at least 1 % of the time that as many average calls would take.
+            // Some calls came from callers that the file does not list. Their time is the function's total time minus the time of the
+            // listed calls. With recursion, the listed times overlap, so that difference can be negative. Each unlisted call therefore gets
+            // at least 1 % of the time of an average call.
             self.graph.outside[callee] = (total - known_total).max(total * (calls - known_calls) / calls / 100.0);
         }
         Some(())

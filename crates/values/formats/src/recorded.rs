@@ -75,7 +75,7 @@ fn text_is_read_as_people_save_it() {
     }
 }
 
-/// Fuzzes a decoder with the files whose names begin with `start`, and with further inputs.
+/// Fuzzes the decoder for `format`. The seed inputs are `more` and the small test files whose names begin with `start`.
 pub(crate) fn fuzz(format: ProfileFileFormat, start: &str, more: &[&[u8]]) {
     let mut names: Vec<&str> = EXPECTED.iter().map(|(name, ..)| *name).filter(|name| name.starts_with(start)).collect();
     names.dedup();

@@ -36,8 +36,8 @@ pub(crate) struct SeriesList {
 }
 
 impl SeriesList {
-    /// All series from one file together may be this many times as large as the size limit of one profile. The size limit of a request body
-    /// also applies to their total.
+    /// Maximum total size of all series from one file, as a multiple of the size limit of one profile. The total is also capped at the size
+    /// limit of a request body.
     const PER_PROFILE_MAX: usize = 8;
 
     pub(crate) fn new(limits: DecodeLimits) -> Self {

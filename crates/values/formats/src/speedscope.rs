@@ -108,7 +108,7 @@ impl Profile<'_> {
     }
 }
 
-/// The type of a profile's values, and the factor that converts a weight to that type's unit.
+/// How the sample weights of a speedscope profile are stored: the profile type, and the factor that converts a weight to that type's unit.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Measure {
     kind: SuffixProfileType,
@@ -214,7 +214,7 @@ pub(crate) fn series(
     }
     let text = json::text(body);
     let file: File<'_> = serde_json::from_str(&text).map_err(not_speedscope)?;
-    // The earliest speedscope files have no schema.
+    // Accept a file without `$schema`, because the earliest speedscope files lack that key.
     let Some(shared) = file.shared.filter(|_| file.schema.is_empty() || file.schema.contains("speedscope")) else {
         return Err(FormatError::malformed(format!("not a speedscope file: $schema must be {SCHEMA}")));
     };
@@ -233,7 +233,7 @@ pub(crate) fn series(
             None if group < PROFILES_MAX => groups.push(vec![(measure, profile)]),
             None => {
                 return Err(FormatError::malformed(format!(
-                    "the speedscope file has more than {PROFILES_MAX} different profiles, which is the limit: split it into several files"
+                    "the speedscope file has more than {PROFILES_MAX} profiles that differ in name or type, which is the limit: split it into several files"
                 )));
             }
         }
@@ -309,7 +309,7 @@ impl Frames<'_> {
     }
 }
 
-/// Adds the samples of a sampled profile, and returns the smallest weight above 0.
+/// Adds the samples of a speedscope profile of the type `sampled` to `stacks`. Returns the smallest sample weight above 0.
 fn sampled(
     profile: &Profile<'_>,
     factor: f64,

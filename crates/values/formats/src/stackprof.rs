@@ -126,7 +126,8 @@ fn not_stackprof(error: impl fmt::Display) -> FormatError {
     FormatError::malformed(format!("not a stackprof JSON file: {error}"))
 }
 
-/// Returns the profile's name, its header, and the value of one sample.
+/// Derives the profile type from the file's `mode`. Returns the value of `__name__`, the profile's header, and the amount that one sample
+/// represents, such as the nanoseconds between samples.
 fn measure(file: &File<'_>, source: &IngestQueryParams) -> Result<(&'static str, ProfileHeader, f64), FormatError> {
     let interval = file.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0);
     let time = |kind: &str| {

@@ -10,7 +10,8 @@ const UNPACK: &str = "unpack it first";
 const ITS_PROFILE: &str = "send the profile that it was generated from";
 const PERF_SCRIPT: &str = "send the output of `perf script`";
 
-/// Recognises binary files by their magic bytes.
+/// Recognises binary files that are not supported profiles, such as archives, by their magic bytes. Returns the error that describes the
+/// file.
 pub(super) fn binary(body: &[u8]) -> Option<FormatDetectionError> {
     const KNOWN: [(&[u8], &str, &str); 14] = [
         (b"PERFILE2", "a binary perf.data file from `perf record`", PERF_SCRIPT),
@@ -64,7 +65,7 @@ const HTTP_ERRORS: [&str; 9] = [
     "gateway timeout",
 ];
 
-/// Recognises text files by their beginning.
+/// Recognises text that is not a supported profile, such as an HTML page, by its beginning. Returns the error that describes it.
 pub(super) fn text(text: &str) -> Option<FormatDetectionError> {
     let start = text.trim_start();
     let begins = |words: &[&str]| {

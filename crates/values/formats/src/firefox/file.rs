@@ -139,8 +139,8 @@ pub(super) struct FrameTable {
     pub(super) line: Column,
     pub(super) lib: Column,
     pub(super) native_symbol: Column,
-    /// Flags for each stack frame, which only newer files have. Those files no longer mark a missing entry in `native_symbol` with a
-    /// special value. The decoder therefore ignores `native_symbol` if this column is present.
+    /// Flags for each stack frame. Only the presence of this column matters, because it identifies a newer file. In such a file,
+    /// `native_symbol` does not show which frames lack a symbol, so the decoder ignores `native_symbol`.
     pub(super) flags: Column,
 }
 
@@ -189,13 +189,13 @@ impl Samples<'_> {
         let times = Vec::from_iter(self.times());
         let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
-        // Divide the time from the first to the last sample by the number of sampling intervals in it. Each sample's weight is its number
-        // of intervals. Depending on the profiler, they lie before or after the sample's timestamp, so those of either the first or the
-        // last sample fall outside. Of these two weights, count only the smaller.
+        // The mean interval is the time from the first to the last sample, divided by the number of intervals in that time. A sample with
+        // the weight 3 stands for 3 intervals. Some profilers put the timestamp at the start of those intervals, others at the end. So only
+        // one of the first and the last sample counts, and the one with the smaller weight is chosen.
         let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
         let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
-        // The mean gap is too long if the profiler omitted idle time, so use the median in that
-        // case.
+        // If the profiler omitted samples while the thread was idle, the mean time between samples is too long. So if the mean is not below
+        // the stated interval, use the median, kept between those two values.
         let real = if mean < stated {
             mean
         } else {

@@ -44,7 +44,8 @@ impl<'a> StackReader<'a> {
         }
     }
 
-    /// Returns the stack node for a value from the `stack` column of the samples.
+    /// Returns the node in `stacks` for a sample's stack, and adds any missing nodes. `stack` is the sample's row index into the file's
+    /// stack table.
     pub(super) fn node(&mut self, stack: f64, stacks: &mut Stacks) -> Result<u32, FormatError> {
         let Some(leaf) = row(stack) else { return Ok(stacks.child(ROOT, NO_STACK.as_bytes())?) };
         let table = self.tables.stack_table.as_ref().ok_or_else(|| missing("stackTable", leaf))?;

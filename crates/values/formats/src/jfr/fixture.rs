@@ -68,7 +68,8 @@ pub(crate) struct Chunk {
     /// The name and fields of each event type.
     types: Vec<(String, Vec<Field>)>,
     events: Vec<u8>,
-    /// The constant pools. In this and the following lists, an entry's id is its index plus 1.
+    /// The constant pool of symbols, such as class and method names. In this pool and in `traces`, `states` and `threads`, an entry's id is
+    /// its index plus 1.
     symbols: Vec<String>,
     traces: Vec<Vec<(String, String)>>,
     states: Vec<String>,
@@ -350,7 +351,8 @@ fn element(texts: &mut Vec<String>, name: &str, attributes: &[(&str, &str)], chi
 
 pub(crate) const STACK: Value<'_> = Value::Stack(&[("shop/Main", "work"), ("shop/Main", "run")]);
 
-/// A recording with two execution samples in context 7, and one allocation.
+/// A recording with one allocation and two `jdk.ExecutionSample` events. The two samples have the context id 7, which refers to a set of
+/// labels.
 pub(crate) fn recording() -> Vec<u8> {
     let sample = [("stackTrace", STACK), ("state", Value::State("STATE_RUNNABLE")), ("contextId", Value::Long(7))];
     Chunk::default()

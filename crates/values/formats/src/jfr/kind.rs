@@ -37,7 +37,7 @@ pub(crate) struct ProfileNames<'a> {
     pub(crate) name: &'static str,
     /// Type and unit of each value.
     pub(crate) types: [Pair<'a>; 2],
-    /// Type and unit of the period.
+    /// The type and unit of the profile's sampling period.
     pub(crate) period: Pair<'a>,
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct Context {
 /// The label sets of a recording, by context id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LabelsSnapshot {
-    /// String ids of the keys and values in each context.
+    /// Maps each context id to its labels. A label is a pair of ids in `strings`, for its name and its value.
     contexts: HashMap<i64, Vec<(i64, i64)>>,
     strings: HashMap<i64, String>,
 }

@@ -8,8 +8,8 @@ use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::Reader;
 use crate::jfr::tally::EventCategory;
 
-/// Whether the JFR events of one class identify the request that was being served. Such events have a context id, which refers to a set of
-/// labels, and the id of a tracing span.
+/// Whether the JFR events of one class say which request the application was serving. They do so with two ids: a context id, which refers
+/// to a set of labels, and the id of a tracing span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HasContext {
     Yes,
@@ -28,7 +28,8 @@ enum Column {
     Weight(&'static str),
     /// The field's value, unchanged.
     Plain(&'static str),
-    /// The field holds an amount for one occurrence. It is multiplied by the number of occurrences that the event represents.
+    /// The named field holds the amount for one occurrence, such as the size of one object. A sampled event can represent many occurrences,
+    /// so the amount is multiplied by their number.
     Each(&'static str),
     /// A duration.
     Time(&'static str),
@@ -83,7 +84,8 @@ fn columns(class: &str) -> Option<(EventCategory, [Column; 2], HasContext)> {
     Some((tally, columns, has_context))
 }
 
-/// How to interpret the raw number of a column.
+/// How to turn the raw 64 bits of a JFR event's field into a number. `Fixed` ignores the bits and gives a constant, for example if the
+/// event lacks the field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Number {
     Fixed(i64),

@@ -19,7 +19,7 @@ pub(crate) enum Kind {
     Float,
     Double,
     Text,
-    /// An id in the constant pool of this class.
+    /// The field holds an id that refers to an entry of a constant pool. The number is the id of the class that the pool belongs to.
     Pooled(i64),
     /// An instance of the class with this id, whose fields are stored inline one after another.
     Inline(i64),
@@ -88,7 +88,7 @@ struct UnresolvedField {
 enum Parent {
     Other,
     Class(i64),
-    /// The most recently added field of the class with this id.
+    /// The enclosing element is a field. The number is the id of its class, in which it is the field that was added last.
     Field(i64),
 }
 

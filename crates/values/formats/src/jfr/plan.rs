@@ -7,7 +7,7 @@ use crate::FormatError;
 use crate::jfr::metadata::{Class, Classes, Field, Kind};
 use crate::jfr::reader::{Reader, Text, invalid_recording};
 
-/// Maximum nesting depth of inline classes.
+/// Maximum nesting depth of fields that contain an instance of another class directly, instead of referring to a constant pool.
 const DEPTH_MAX: usize = 8;
 
 /// A precomputed recipe for reading the wanted fields from instances of one class.

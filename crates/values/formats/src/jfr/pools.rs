@@ -8,10 +8,11 @@ use crate::jfr::metadata::{Class, Classes, Kind, Map};
 use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::{Reader, Text, invalid_recording};
 
-/// Maximum number of checkpoint events in a chunk.
+/// Maximum number of checkpoint events in a chunk. These events hold the chunk's constant pools.
 const CHECKPOINTS_MAX: usize = 100_000;
 
-/// Maximum number of constants to reserve at once, because a file may announce more than it holds.
+/// Maximum number of constants for which memory is reserved in advance. The count in the file is not trusted, because it may be larger than
+/// the real number.
 const RESERVED_MAX: usize = 4096;
 
 /// Maximum length of an allocated class's name. Longer names are omitted, because a small recording
@@ -91,7 +92,8 @@ impl<'a> Pools<'a> {
             let delta = reader.varint()?;
             reader.byte()?;
             pools.checkpoint(&mut reader, classes)?;
-            // Accept only backward links, which guarantees termination.
+            // Each checkpoint gives the distance to the previous one, and 0 ends the list. Reject links that point forwards, so that the
+            // list cannot form a loop.
             match usize::try_from(delta.unsigned_abs()).ok().and_then(|delta| at.checked_sub(delta)) {
                 Some(_) if delta == 0 => return Ok(pools),
                 // Each checkpoint event holds constant pools, and must end before the next one starts. If checkpoints could overlap, a

@@ -17,7 +17,7 @@ use crate::jfr::tally::{EventCategory, PresentCategories, Weights};
 use crate::jfr::threads::pool_name;
 use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
 
-/// Maximum number of frame names to reserve at once for one kind.
+/// Maximum capacity that is reserved in advance for the caches of method names and stack frames. The caches can still grow beyond it.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
 /// Maximum number of empty profiles that are created per recording. Even a tiny chunk can produce one for each kind of profile, so a small
 /// file could otherwise produce very many.
@@ -182,7 +182,8 @@ impl<'a> Profiles<'a> {
             }
             let values = &values[..kind.columns()];
             bytes.clear();
-            // A trailing 0 separates the locations from the labels. Location ids are never 0.
+            // Build the bytes that identify the sample: its location ids, a 0, and its labels. The 0 is an unambiguous separator, because
+            // location ids are never 0.
             bytes.resize(8 * (locations.len() + 1), 0);
             let places = locations.iter().zip(bytes.as_chunks_mut().0);
             places.for_each(|(location, place): (&u64, &mut [u8; 8])| *place = location.to_le_bytes());

@@ -32,7 +32,8 @@ impl<'a> Reader<'a> {
         self.rest.len()
     }
 
-    /// Resets the count of values at the start of a constant or event.
+    /// Call this before reading each constant or event. It resets the counter that limits how many field values one constant or event may
+    /// contain.
     pub(crate) fn begin(&mut self) {
         self.values = 0;
     }
@@ -81,7 +82,7 @@ impl<'a> Reader<'a> {
                 self.rest = rest;
                 Ok(i64::from(first))
             }
-            // Most method ids and line numbers take two bytes.
+            // A fast path for varints of two bytes, the size of most method ids and line numbers.
             [first, second, ref rest @ ..] if second < 0x80 => {
                 self.rest = rest;
                 Ok(i64::from(first & 0x7f) | i64::from(second) << 7)

@@ -7,8 +7,8 @@ use crate::{IngestQueryParams, YEAR_2001_NS};
 /// Maximum number of profiles per kind. If a recording has more chunks, several chunks are combined
 /// into each profile.
 const PROFILES_MAX: usize = 1000;
-/// A recording up to this length is stored as one profile if the request has a time range, as
-/// requests from agents do.
+/// Maximum duration of a short recording. If the request states a time, as agents' requests do, a short recording becomes one profile
+/// instead of one per chunk.
 const SHORT_NS: i64 = 60_000_000_000;
 
 /// Groups consecutive chunks into profiles, and computes the start and duration of each profile.
@@ -37,8 +37,9 @@ impl<'a> Schedule<'a> {
         let offset_ns = if count < 2 || first < YEAR_2001_NS {
             None
         } else if source.has_time {
-            // If the recording fits into the request's time range, shift its chunks to the start of
-            // that range.
+            // Decide whether each chunk keeps its own time. It does if the recording is not short and fits into the request's time range,
+            // with 5 % tolerance. The chunks are then shifted so that the first starts with that range. Otherwise all chunks become one
+            // profile.
             let fits = span > SHORT_NS && span <= stated.saturating_add(stated / 20);
             fits.then(|| source.from_ns.saturating_sub(first))
         } else {

@@ -26,7 +26,8 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// Applies a setting of the event type `class`, which is empty if the recording does not name it.
+    /// Records that the setting `name` of the JFR event type `class` has this value. `class` is empty if the recording does not say which
+    /// event type the setting belongs to.
     pub(crate) fn set(&mut self, class: &str, name: &str, value: &str) {
         match (class, name) {
             ("" | "jdk.ActiveRecording" | "jdk.ExecutionSample", "event") => value.clone_into(&mut self.event),

@@ -7,11 +7,13 @@ use crate::jfr::settings::Settings;
 /// The category in which an event is counted until the settings of its chunk are known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum EventCategory {
-    /// `Unknown`, `Running` and `Asleep` count `jdk.ExecutionSample` events by thread state.
+    /// A `jdk.ExecutionSample` event without a recorded thread state. `Running` and `Asleep` are the same event for a running and a
+    /// sleeping thread.
     Unknown,
     Running,
     Asleep,
-    /// `WallRunning` and `WallOther` count dedicated wall-clock samples by thread state.
+    /// A sample of a running thread, from an event type that only the wall-clock profiler writes. `WallOther` is the same for threads in
+    /// other states.
     WallRunning,
     WallOther,
     /// Events that carry their own CPU time, in nanoseconds.
@@ -55,8 +57,8 @@ pub(crate) type KindWeight = (Kind, i64);
 /// chunk's sampling settings.
 #[derive(Clone, Debug)]
 pub(crate) struct Weights {
-    /// How to store the samples of the profiler's main event, which is CPU time or a counter such as cache misses. It holds their kind of
-    /// profile, and the amount that one sample represents.
+    /// The kind of profile for the samples of the profiler's main event, and the amount that one sample represents. The main event is CPU
+    /// time, or a counter such as cache misses.
     main: KindWeight,
     cpu_ns: i64,
     wall_ns: i64,

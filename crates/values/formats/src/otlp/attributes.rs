@@ -15,7 +15,7 @@ use super::wire::{AnyValue, Dictionary, KeyValue};
 
 /// Lists, maps and byte strings above this size do not become labels.
 const COMPOSED_BYTES_MAX: usize = 1024;
-/// Estimated JSON punctuation per element, in bytes.
+/// Estimated number of bytes that JSON punctuation, such as quotes and commas, adds to each element of a list or map.
 const ELEMENT_BYTES: usize = 4;
 /// Maximum total size of the values in a request's attribute table that must be converted to text, such as numbers, lists and byte strings.
 /// A request above it is refused.

@@ -5,9 +5,10 @@ use super::budget::MemoryBudget;
 use super::index::{at, check_index, check_indexes};
 use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
 
-/// Maximum total of locations, lines and attributes over all samples. Samples share them, so a small request can reference very many.
+/// Maximum number of locations, source lines and attributes that all samples of a request may refer to, counting every reference. Samples
+/// share stacks and attributes, so a small request could otherwise expand to a huge profile.
 pub(super) const LOCATIONS_MAX: usize = 16 << 20;
-/// Estimated memory of one location, line or attribute in a converted profile.
+/// Estimated bytes of memory for one location, source line or attribute of a sample after conversion.
 const LOCATION_BYTES: usize = 8;
 /// The number of attribute bytes that count as one location towards [`LOCATIONS_MAX`]. Attributes count towards that limit because the
 /// conversion copies them for each sample, just like the locations of its stack.

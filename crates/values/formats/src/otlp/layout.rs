@@ -28,7 +28,8 @@ pub(super) enum Layout {
 /// What the protobuf wire types in a request reveal about the OTLP version that the request was written in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
-    /// The wire types do not reveal the OTLP version. If the request has at least one sample, version 1.7 is still ruled out.
+    /// The wire types fit more than one OTLP version. If the request has at least one sample, it is not version 1.7, which would have been
+    /// detected.
     None,
     Certain(Layout),
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::json;
 
-/// Declares messages that are read from protobuf and from JSON.
+/// Declares OTLP message structs that can be decoded from both protobuf and JSON.
 macro_rules! messages {
     ($($(#[doc = $doc:literal])* $name:ident { $($(#[$field_attribute:meta])* $field:ident: $kind:ty),* $(,)? })*) => {
         $(
