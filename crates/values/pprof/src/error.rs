@@ -118,7 +118,7 @@ pub enum DecodeError {
     #[error("some samples of the profile have no label service_name; check that no relabel rule removes it")]
     NoServiceName,
     /// The profile has more items than a 32-bit index can address. The text says which kind of item, such as `lines`.
-    #[error("profile is too large: its number of {0} does not fit into 32 bits; send smaller profiles")]
+    #[error("profile is too large: it has more {0} than a 32-bit index can address; send smaller profiles")]
     TooMany(&'static str),
 }
 

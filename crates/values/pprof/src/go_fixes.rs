@@ -56,8 +56,8 @@ fn keep_full_names(profile: &mut ScannedProfile, originals: &HashMap<i64, Span, 
     let mut kept: HashMap<i64, i64, State> = HashMap::default();
     for function in &mut profile.functions {
         let Some(original) = originals.get(&function.name) else { continue };
-        // Skip a function whose name is empty once the type arguments are removed. Flame graphs show the system name of such a function, so
-        // its system name must stay without type arguments.
+        // Do not store the full name if the function's name consisted only of type arguments and is now empty. Flame graphs would fall back
+        // to the system name, and so show the type arguments again.
         if profile.strings[function.name as usize].len == 0 {
             continue;
         }

@@ -32,8 +32,8 @@ const MARKS: [(Language, &str); 13] = [
     (Language::Rust, "main.rs"),
     (Language::Rust, "core.rs"),
 ];
-/// `MARKS` lists the prefixes and suffixes that reveal a language. For each byte value, this table has a bit mask of the entries that start
-/// with that byte. `ENDS` does the same for the last byte. These two lookups quickly rule out most strings of a profile.
+/// A lookup table that quickly rules out strings which reveal no language. For each byte value, it has a bit mask of the entries in `MARKS`
+/// (typical prefixes and suffixes) that start with that byte. `ENDS` does the same for the last byte.
 const STARTS: [u16; 256] = marks_by_byte(true);
 const ENDS: [u16; 256] = marks_by_byte(false);
 

@@ -63,7 +63,8 @@ impl ListInterner {
         }
     }
 
-    /// Hashes a list as a sum of independent products, which the CPU can compute in parallel.
+    /// Hashes a list. Each chunk of four numbers is hashed separately and the results are added, so the CPU can work on several chunks in
+    /// parallel.
     #[inline(always)]
     fn hash(&self, list: &[u32]) -> u64 {
         let pair = |a: u32, b: u32| u64::from(a) | u64::from(b) << 32;

@@ -75,8 +75,8 @@ pub struct PprofMetadata {
 }
 
 impl PprofMetadata {
-    /// Creates the profile-level fields for the result of an API query that ends at `end`. The sampling period is not taken from the data:
-    /// API clients expect a fixed value for each profile name.
+    /// Creates the profile-level fields for the result of an API query whose time range ends at `end`. API clients expect a fixed sampling
+    /// period, whatever the data says: 1 s for `process_cpu`, 512 KiB for `memory`, and otherwise 1.
     pub fn for_api_query(profile_type: &ProfileType, end: TimestampMs) -> Self {
         let period = match profile_type.name.as_str() {
             "process_cpu" => 1_000_000_000,
@@ -157,7 +157,8 @@ impl PprofBuilder {
         self.values.len()
     }
 
-    /// Memory in use. Capacity that was never written is not resident, so it is not counted.
+    /// The bytes of memory that the builder uses. The spare capacity of its vectors is not counted, because memory that was never written
+    /// is not resident.
     pub fn memory_bytes(&self) -> usize {
         let rows = size_of_val(&self.functions[..])
             + size_of_val(&self.locations[..])
@@ -245,7 +246,8 @@ impl PprofBuilder {
         })
     }
 
-    /// Adds a value to a stack, given leaf first. A value of 0 is ignored.
+    /// Adds a sample. `stack` holds location indexes, leaf first. If a sample with the same stack exists, `value` is added to it. A value
+    /// of 0 is ignored.
     ///
     /// # Panics
     /// If a location is not from this builder.
@@ -334,7 +336,7 @@ impl PprofBuilder {
         at
     }
 
-    /// Adds a value to a stack as it is, without trimming the stack for profile-guided optimisation (PGO).
+    /// Adds a sample with exactly this stack. Unlike `add_sample`, it never shortens the stack for profile-guided optimisation (PGO).
     pub(crate) fn add(&mut self, stack: &[u32], value: i64) {
         let locations = &self.stack_locations;
         let ends = &self.stack_ends;
@@ -375,8 +377,8 @@ impl PprofBuilder {
         at
     }
 
-    /// Returns a copy of a location, with the line number of its innermost function set to 0. The address is cleared too, because it would
-    /// otherwise still distinguish the lines of that function.
+    /// Returns a copy of a location that identifies its innermost function, but not the line in that function. The line number and the
+    /// address are set to 0. Profile-guided optimisation uses this to merge all samples that end in the same callee.
     fn callee(&mut self, location: u32) -> u32 {
         if let Some(callee) = self.callees.get(&location) {
             return *callee;

@@ -154,8 +154,8 @@ impl NormalisedSamples {
         self.line_functions.extend(profile.lines.iter().map(|line| functions.get(line.function_id)));
         let mappings = &self.mapping_ids;
         let none = profile.mappings.len() as u32;
-        // An unknown mapping id yields `ABSENT`, the largest `u32`. `min` turns that into `none`, the index of the empty placeholder
-        // mapping.
+        // A location with an unknown mapping id gets `none`, the index of an empty placeholder mapping. The lookup returns `u32::MAX` for
+        // such an id, and `min` lowers that to `none`.
         let mapping_of = |location: &RawLocation| match location.mapping_id {
             0 => none,
             id => mappings.get(id).min(none),

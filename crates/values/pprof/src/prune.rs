@@ -59,7 +59,8 @@ fn cut_locations(
         })
     };
     let mut action = |location: &mut crate::scan::RawLocation| {
-        // Lines are ordered innermost first, so `rposition` finds the outermost function to drop.
+        // A location with inlined calls lists several functions, innermost first. Search from the end to find the outermost function that
+        // must be dropped.
         let of_location = &lines[location.lines()];
         match of_location.iter().rposition(|line| is_dropped(line.function_id)) {
             None => PruneAction::Keep,

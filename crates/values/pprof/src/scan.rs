@@ -185,7 +185,8 @@ impl ScannedProfile {
         self.samples.len()
     }
 
-    /// Total capacity of the largest arrays, in items.
+    /// The summed capacity of the largest arrays, counted in items rather than bytes. The decoder uses it to notice that a large profile
+    /// has left too much memory allocated.
     pub(crate) fn capacity_items(&self) -> usize {
         self.samples.capacity()
             + self.stack_locations.capacity()

@@ -14,10 +14,10 @@ const TEXT_BYTES_MAX: usize = 512;
 /// Maximum number of frames per profile that are looked up in source maps.
 const FRAMES_MAX: usize = 50_000;
 
-/// Lists the JavaScript frames that source maps could resolve. There is one entry for each line that has a column number.
+/// Lists the JavaScript stack frames to look up in source maps: one entry for each of the profile's line records that has a column number.
 ///
-/// After those, the list has one entry with column 0 for each script. With these entries, the server can warn the sender if a script has a
-/// source map but the profile lacks column numbers. The list is empty if all scripts belong to libraries or the runtime.
+/// The list ends with one extra entry per script, with column 0. These entries let the server find a script's source map even if the
+/// profile lacks column numbers, so that it can warn the sender. The list is empty if all scripts belong to libraries or the runtime.
 pub(crate) fn list(profile: &ScannedProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
     if profile.line_columns.is_empty() && !matches!(language, Language::NodeJs | Language::Unknown) {
         return Vec::new();

@@ -22,8 +22,8 @@ pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_t
     let period_kind = sanitise_profile_type_part(text(frame.period_type.kind));
     let period_unit = sanitise_profile_type_part(text(frame.period_type.unit));
     let name = sanitise_profile_type_part(group_name(frame, group));
-    // The label `__states__` lists the profile's sample types that are snapshots, as in `inuse_space:inuse_objects`. A series has only one
-    // sample type. If the label lists that type, keep only that type as its value. Otherwise remove the label.
+    // The label `__states__` lists the sample types that measure a current state, such as memory in use: `inuse_space:inuse_objects`. This
+    // series has only one sample type. If the label lists that type, reduce the label to it. Otherwise remove the label.
     if labels
         .remove(label_name::SNAPSHOT_SAMPLE_TYPES)
         .is_some_and(|states| states.split(':').any(|state| state == kind))
@@ -47,7 +47,7 @@ pub fn series_fingerprint(frame: &ProfileFrame, group: &LabelledSampleRange, sam
     let mut texts = Vec::with_capacity(1024);
     for at in [frame.name, column.kind, column.unit, period.kind, period.unit].into_iter().chain(labels) {
         texts.extend_from_slice(frame.strings.get(at).as_bytes());
-        // A safe separator, because this byte never occurs in UTF-8.
+        // End each string with 0xff, so that "ab", "c" and "a", "bc" hash differently. This byte never occurs in UTF-8.
         texts.push(0xff);
     }
     xxh3_128(&texts)

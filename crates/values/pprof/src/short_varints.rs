@@ -39,8 +39,8 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
     true
 }
 
-/// Decodes the varints that end in `run[1..]`, and writes them to `numbers`. Returns a mask with one bit per byte of `run[1..]`, which is
-/// set if that byte has its continuation bit set.
+/// Decodes one batch of one- and two-byte varints into `numbers`. `run[0]` is the byte before the batch, in case a varint starts there.
+/// Returns the continuation bits of the batch's bytes, `run[1..]`, as a mask.
 #[inline(always)]
 fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u64 {
     let mut more = 0;

@@ -30,8 +30,7 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 pub struct SamplesGroupedByLabels {
     /// The groups, in order of first appearance.
     pub groups: Vec<LabelledSampleGroup>,
-    /// One entry for each distinct set of sample labels. An entry holds the index in `groups` for samples with those labels, and the span
-    /// id and trace id from those labels.
+    /// For each distinct set of sample labels: the span id and trace id found in it, and the index in `groups` to which its samples belong.
     pub(crate) sets: Vec<SetIds>,
 }
 
@@ -43,8 +42,8 @@ pub struct LabelledSampleGroup {
     pub(crate) number: u32,
 }
 
-/// Says how the samples with one distinct set of labels are stored. It holds the index of their group, and the span id and trace id that
-/// were extracted from the labels.
+/// The ids that all samples with the same labels share: their span id, their trace id, and the index of their group. A group holds the
+/// samples whose labels are equal apart from span and trace ids.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SetIds {
     pub(crate) group: u32,
@@ -119,7 +118,8 @@ pub(crate) fn split(
                 _ => own.push((*key, *value)),
             }
         }
-        // Handle Datadog's ids after the standard ones, so that they never replace a standard id.
+        // Now extract the ids from the labels that Datadog's tracers set. They come last, so that an id from a standard span or trace label
+        // takes precedence.
         own.retain(|(key, value)| {
             !SampleIdLabel::from_name(text(*key)).is_some_and(|label| ids.take(label, text(*value)))
         });
@@ -146,7 +146,7 @@ fn measure<'a>(labels: impl Iterator<Item = (&'a [u8], &'a [u8])>) -> usize {
     labels.map(|(name, value)| name.len() + value.len() + LABEL_OVERHEAD_BYTES).sum()
 }
 
-/// Flags the label sets that at least one remaining sample uses.
+/// Returns, for each label set, whether any sample still uses it after normalisation.
 fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     let mut used = vec![false; normalised.label_set_ends.len()];
     normalised.sample_sets.iter().for_each(|set| used[*set as usize] = true);
@@ -157,10 +157,10 @@ fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     used
 }
 
-/// Combines series labels and sample labels.
+/// Combines the labels of the whole push (`series`) with the labels of one sample, and sorts them.
 ///
-/// A series label overrides sample labels with the same name. An empty value removes all labels with that name. If a sample has several
-/// labels with one name, their values are joined with commas.
+/// A label of the push overrides sample labels with the same name. An empty value removes all labels with that name. If a sample has
+/// several labels with one name, their values are joined with commas.
 fn merged_labels<'a>(
     series: &[(String, String)],
     sample: impl Iterator<Item = (&'a [u8], &'a [u8])>,

@@ -161,7 +161,8 @@ impl TableHasher {
     fn table<T, const FIELDS: usize>(&mut self, rows: &[T], fields: impl Fn(&T) -> [u32; FIELDS]) {
         self.rows.clear();
         self.rows.resize(rows.len() * FIELDS, [0; 4]);
-        // Resizing first avoids a capacity check per field. This loop runs for every converted profile.
+        // The buffer was resized above, so this loop needs no capacity check per field. Speed matters, because the loop hashes every
+        // profile that is converted from another format.
         for (row, out) in rows.iter().zip(self.rows.as_chunks_mut::<FIELDS>().0) {
             for (field, out) in fields(row).into_iter().zip(out) {
                 *out = field.to_le_bytes();
@@ -226,8 +227,8 @@ pub struct ProfileTablesBuilder {
     hash: Hash,
     /// The hash and index of each interned string.
     known: HashTable<(u64, u32)>,
-    /// For each interned string that is used as a function name, the ids of the function and the location that were created for it. The
-    /// array is indexed by string index.
+    /// For each string that is used as a function name, the ids of its function and of its location without a line number. Indexed by
+    /// string index.
     frames: Vec<NameIds>,
     /// Maps a function id and a line number to the id of their location. Locations without a line number are in the field `frames` instead.
     locations: HashMap<(u64, i64), u64, Hash>,
@@ -386,8 +387,8 @@ impl ProfileTablesBuilder {
         Ok(id)
     }
 
-    /// Updates a mapping's flags for one more location. A flag stays set only if all locations have it, except `inline_frames`, where one
-    /// is enough.
+    /// Combines the symbol flags of a new location into the flags of its mapping. The mapping keeps a flag only if all its locations have
+    /// it. The exception is `inline_frames`, which is set if any location has it.
     pub fn update_mapping_flags(&mut self, mapping: u64, symbol_flags: SymbolFlags) {
         let at = usize::try_from(mapping).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
@@ -418,7 +419,8 @@ impl ProfileTablesBuilder {
         Ok(id)
     }
 
-    /// Sets the start column, counted from 1, of the function in the most recently added location.
+    /// Sets the source column, counted from 1, of the most recently added location. Source maps need the column to resolve a JavaScript
+    /// stack frame.
     pub fn set_last_location_column(&mut self, column: u32) {
         let profile = &mut self.tables.profile;
         profile.line_columns.extend(profile.lines.len().checked_sub(1).map(|line| (line as u32, column)));

@@ -10,19 +10,21 @@ use crate::frame::Line;
 use crate::merge::{FunctionToIntern, MappingRef, MappingToIntern, PprofBuilder};
 
 const OTHER: &str = "other";
-/// The file name of a placeholder mapping. A server that truncates a stack in its partial result marks the place with a location in this
-/// mapping. The name cannot clash with a real path, because it contains a zero byte.
+/// The file name of a placeholder mapping that marks truncated stacks. When a server cuts off the end of a stack to answer a query, it puts
+/// a location with this mapping there. The name cannot clash with a real path, because it contains a zero byte.
 const TRUNCATION_MARKER: &str = "\0cut";
 
-/// The figures that a merged pprof profile must have if servers truncated its stacks in advance, to the paths that a flame graph shows.
-/// They are taken from that flame graph. If they differ, the flame graph and the profile were not built from the same samples.
+/// A summary of a flame graph, used to check that a truncated pprof profile was built from the same samples.
+///
+/// For a pprof query with a node limit, the querier first computes the flame graph. It then fetches the stacks, cut down to the call paths
+/// in that graph. The merged stacks must have the same total and node count as the graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedTruncationResult {
     /// The sum of all sample values.
     pub total: i64,
-    /// The threshold: the smallest total that a node needs to be kept.
+    /// The smallest total of any node that the flame graph shows. Call tree nodes with a smaller total are cut off.
     pub threshold: i64,
-    /// The number of nodes whose total reaches the threshold.
+    /// The number of call tree nodes whose total is at least `threshold`.
     pub nodes: usize,
 }
 
@@ -34,8 +36,8 @@ struct Paths {
     totals: Vec<i64>,
     /// For each sample, the number of locations at the root end of its stack that are the same as in the previous sample.
     shared: Vec<u32>,
-    /// For each sample, the tree nodes of the locations that it does not share with the previous sample. A location with inlined functions
-    /// is represented by the node of the innermost function.
+    /// The tree node of each location in each sample's stack, concatenated. Locations that a stack shares with the previous sample's stack
+    /// are left out. A location with inlined functions has several nodes, and only the innermost is listed.
     ends: Vec<u32>,
 }
 
@@ -89,8 +91,8 @@ impl Paths {
         Some(*least)
     }
 
-    /// For each sample, counts how many locations to keep, starting at the root. The first location that has a tree node with a total below
-    /// `least` is dropped, and so are its callees.
+    /// Returns, for each sample, how many locations of its stack to keep, counted from the root. The stack is cut before the first location
+    /// whose call tree node has a total below `least`.
     fn kept_locations(&self, builder: &PprofBuilder, least: i64) -> Vec<usize> {
         let mut is_kept = vec![true; self.parents.len()];
         for node in 1..self.parents.len() {
@@ -121,16 +123,16 @@ impl PprofBuilder {
         }
     }
 
-    /// Interns the marker location that replaces the leaf end of a stack which was truncated in a
-    /// partial result.
+    /// Interns a placeholder location that means "this stack was cut off here", and returns its index. Use it as the leaf of a truncated
+    /// stack.
     pub fn intern_truncation_marker(&mut self) -> u32 {
         let mapping =
             self.intern_mapping(MappingToIntern { filename: TRUNCATION_MARKER, ..MappingToIntern::default() });
         self.intern_location(mapping, 0, false, &[])
     }
 
-    /// Whether any stack was truncated in a partial result, and so has the location from
-    /// [`intern_truncation_marker`](Self::intern_truncation_marker).
+    /// Whether the builder contains the placeholder for the cut-off end of a stack, which
+    /// [`intern_truncation_marker`](Self::intern_truncation_marker) creates.
     pub fn has_truncation_marker(&self) -> bool {
         (0..self.mappings.len() as u32).any(|mapping| self.is_truncation_marker(mapping))
     }
@@ -139,10 +141,12 @@ impl PprofBuilder {
         self.strings.get(self.mappings[mapping as usize].filename) == TRUNCATION_MARKER
     }
 
-    /// Finishes truncating a profile whose stacks the servers have already shortened to the paths that a flame graph shows.
+    /// Applies a query's node limit to a profile that was merged from partial results which were already truncated. The cut-off end of each
+    /// stack becomes a location named `other`.
     ///
-    /// Returns `false`, and changes nothing, if the samples do not match `expected`. That happens if the flame graph was built from other
-    /// samples, or if some samples are negative or have no function.
+    /// `expected` describes the flame graph that decided where the partial results were truncated. Returns `false`, and changes nothing, if
+    /// the samples do not match it. That happens if the flame graph was built from other samples, or if some samples are negative or have
+    /// no function.
     #[must_use]
     pub fn try_finish_truncation(&mut self, expected: ExpectedTruncationResult) -> bool {
         let paths = Paths::of(self);
@@ -157,8 +161,8 @@ impl PprofBuilder {
         is_same
     }
 
-    /// Replaces the leaf end of each stack with `other`, starting at the first node whose total is
-    /// below `least` or at the truncation marker.
+    /// Truncates each stack at the first call tree node whose total is below `least`. A location named `other` replaces the removed part.
+    /// It also replaces the placeholder leaf of a stack that was truncated earlier.
     fn keep(&mut self, paths: Paths, least: i64) {
         let kept = paths.kept_locations(self, least);
         drop(paths);

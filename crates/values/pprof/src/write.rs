@@ -11,18 +11,17 @@ use crate::merge::{PprofBuilder, PprofMetadata};
 use crate::reader::{ProtobufErrorMessage, ProtobufReader};
 
 impl PprofBuilder {
-    /// Returns the uncompressed pprof message, which is empty if there are no samples. If `meta` is `None`, the message is a partial
-    /// result, meant as input for [`merge_encoded`](Self::merge_encoded).
+    /// Encodes the samples as an uncompressed pprof message, which is empty if there are no samples. Pass `meta` for a final query result.
+    /// Pass `None` for a partial result, which another builder will read with [`merge_encoded`](Self::merge_encoded).
     pub fn encode(&self, meta: Option<&PprofMetadata>) -> Vec<u8> {
         if self.is_empty() { Vec::new() } else { Writer::new(self).write(meta) }
     }
 }
 
-/// Turns a partial result into a final one by appending its metadata, which is much cheaper than
-/// rebuilding it.
+/// Appends the profile-level fields, such as the sample type, to a pprof message that was encoded without them. This completes a query
+/// result much more cheaply than decoding it and encoding it again.
 ///
-/// Returns `false` and leaves the bytes unchanged if the result must go through a [`PprofBuilder`]
-/// instead:
+/// Returns `false` and leaves the bytes unchanged in these cases, in which the caller must use a [`PprofBuilder`] instead:
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
 /// - `requires_function_names` is set and a location has no function.
@@ -44,19 +43,19 @@ pub fn try_append_pprof_metadata(
         count += 1;
         count - 1
     });
-    // Replace the old time fields instead of overriding them, because `go tool pprof` treats a
-    // repeated time field as the start of a second profile.
+    // Remove the old time fields while inserting the new ones. Protobuf would let a later field win, but `go tool pprof` treats a repeated
+    // time field as the start of a second profile.
     encoded.splice(coverage_bytes, fields);
     true
 }
 
-/// The top-level fields of a partial result that [`try_append_pprof_metadata`] needs.
+/// What [`try_append_pprof_metadata`] reads from an encoded pprof message before it appends the profile-level fields.
 #[derive(Default)]
 struct TopLevelFields {
     coverage: MergedProfileTiming,
     /// The byte range of the time, duration and period fields in the message. They must be adjacent, because a single splice replaces them.
     coverage_bytes: Range<usize>,
-    /// The length of the string table.
+    /// The number of strings in the message's string table.
     strings: u64,
 }
 

@@ -260,7 +260,7 @@ pub struct ServiceUsageCounters {
     pub queries: u64,
     /// The total duration of the queries.
     pub query_ms: u64,
-    /// The number of stored samples and profiles that the queries read.
+    /// The number of stored rows that the queries read. A row is a sample or a profile.
     pub query_rows: u64,
 }
 

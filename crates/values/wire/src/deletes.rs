@@ -43,8 +43,8 @@ pub struct DeleteRequestStatus {
     pub end: Option<i64>,
     /// When the delete request was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
-    /// When the cut-off point of the delete request was set, in Unix milliseconds. Profiles that are pushed after that point are not
-    /// deleted.
+    /// The cut-off time of the delete request, in Unix milliseconds. Profiles that are pushed after the cut-off are not deleted, even if
+    /// they match.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fenced_at_ms: Option<i64>,
     /// The time from which queries no longer return the deleted profiles, in Unix milliseconds.

@@ -16,7 +16,7 @@ pub mod cluster;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The body of an error.
+/// The JSON body of an error response from the HTTP API.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ServerError {
     /// The code of the Connect protocol, such as `invalid_argument`.

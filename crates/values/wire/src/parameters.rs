@@ -45,7 +45,7 @@ pub enum OptionalReportPart {
 }
 
 impl OptionalReportPart {
-    /// The value of the parameter `include`.
+    /// Returns the string that requests this part in the parameter `include`, such as `callers`.
     pub fn name(self) -> String {
         json!(self).as_str().unwrap_or_default().to_owned()
     }
@@ -101,7 +101,8 @@ pub struct SampleFilterParameters {
     pub trace_id: Vec<String>,
     /// Keeps only the stacks that begin with these functions, starting at the root.
     pub call_site: Vec<String>,
-    /// The terms of a stack filter. The response repeats the filter, so that a client can verify that it was applied.
+    /// Filters that select stacks or hide stack frames, such as `focus=MATCH` or `hide=MATCH`. The response repeats them, so that a client
+    /// can verify that they were applied.
     pub stacks: Vec<String>,
 }
 
@@ -137,15 +138,17 @@ pub struct FindingParameters {
     /// Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`.
     pub kind: String,
     pub service: String,
-    /// The version of a deployed service. Together with `service`, it selects exactly one release of that service, and the response then
-    /// includes the field `markdown`.
+    /// The version of a deployed service. Together with `service`, it selects one release. The response then includes the verdict on that
+    /// release in the field `markdown`, for a comment on a pull request.
     pub version: String,
     /// Maximum number of entries. Default: 100.
     #[schemars(with = "u32")]
     pub limit: String,
-    /// The start of the time range for which findings are refreshed. Default: a day before `until`.
+    /// For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse.
+    /// Default: a day before `until`.
     pub from: String,
-    /// The end of the time range for which findings are refreshed. Default: now.
+    /// For a request to refresh the findings (the problems that the server detects by itself): the end of the time range to analyse.
+    /// Default: now.
     pub until: String,
     /// The id of the finding to dismiss or restore.
     pub id: String,

@@ -27,7 +27,7 @@ pub struct RefusalList<R = String> {
     pub distributors_missing: usize,
 }
 
-/// One case in which pushed profiles were refused, dropped or changed.
+/// A record of pushed profiles that the server refused, dropped or changed, with the time and the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refusal<R = String> {
     pub time_ms: i64,
@@ -62,7 +62,7 @@ pub enum PushOutcome {
     Refused,
     /// The push succeeded, but the profiles were not stored.
     Dropped,
-    /// The profiles were stored, but not entirely as they were sent.
+    /// The profiles were stored, but the server changed them or left parts out.
     Stored,
 }
 
@@ -98,7 +98,7 @@ pub struct ServiceIngestionTotals {
 pub struct IngestionCardinalityReport {
     pub services: ActiveCountWithLimit,
     pub series: ActiveCountWithLimit,
-    /// The number of additional series that differ from another series only in per-thread or similar labels, such as `thread.id`.
+    /// The number of active series that have a per-thread or similar label, such as `thread.id`. The count in `series` ignores such labels.
     pub thread_series: usize,
     /// The number of series whose profiles have no samples, such as those of idle processes.
     pub empty_series: usize,
@@ -113,7 +113,8 @@ pub struct IngestionCardinalityReport {
 #[schemars(rename = "ActiveCount")]
 pub struct ActiveCountWithLimit {
     pub active: usize,
-    /// The configured limit for the number in `active`. 0 means no limit, in which case the server stops counting at 2,000,000.
+    /// The tenant's limit for `active`, which counts either its active services or its active series. 0 means no limit, in which case the
+    /// server stops counting at 2,000,000.
     pub limit: usize,
 }
 

@@ -174,7 +174,7 @@ fn decode_strings(input: &mut Input<'_>) -> Result<StringTable, Fault> {
     })?;
     let text = std::str::from_utf8(input.reader.bytes()?).map_err(|_| "a string is not valid UTF-8")?;
     if text.len() != end as usize || ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
-        return Err("the string table does not match the stored string lengths");
+        return Err("the text of the string table cannot be split into strings of the declared lengths");
     }
     if ends.first() != Some(&0) {
         return Err("the first entry of the string table must be the empty string, but is not");
@@ -240,7 +240,7 @@ fn decode_locations(
     if lines.len() == line_count {
         Ok((locations, lines))
     } else {
-        Err("the stored total of source lines differs from the number of lines in the profile's locations")
+        Err("the profile's locations contain a different number of source lines than the profile declares")
     }
 }
 
@@ -261,7 +261,7 @@ fn decode_stacks(input: &mut Input<'_>, locations: usize) -> Result<(Vec<u32>, V
     Ok((stacks, ends))
 }
 
-/// A reader that records an unknown version byte, so that the error can report it.
+/// A cursor over an encoded profile. If the profile has an unknown format version, the cursor remembers that version for the error message.
 struct Input<'a> {
     reader: ProtobufReader<'a>,
     unknown_version: Option<u8>,

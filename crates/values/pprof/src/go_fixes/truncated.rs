@@ -15,8 +15,8 @@ use crate::texts::StringBuffers;
 const WINDOW: usize = 24;
 /// Number of consecutive locations that two stacks must share to match.
 const KEY: usize = 16;
-/// Maximum number of missing callers that a truncated stack can take from one other stack. The other stack must contain the truncated
-/// stack's outermost locations, at most this many locations away from its own root.
+/// Maximum number of missing callers that are copied from one other stack to complete a truncated stack. The search for matching locations
+/// therefore skips at most this many locations at the root of the other stack.
 const SHIFT_MAX: usize = WINDOW - KEY;
 /// Maximum number of other stacks that are chained together to complete one stack.
 const LINKS_MAX: usize = 56;
@@ -41,8 +41,8 @@ fn is_candidate(profile: &ScannedProfile, texts: StringBuffers<'_>) -> bool {
     if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
 }
 
-/// Says which other stacks supply the missing callers of a truncated stack. `group` is the index of a group of stacks that are identical
-/// near the root. Their first `shift` locations, counted from the root, are the missing callers.
+/// Where the missing callers of a truncated stack can be copied from. `group` is the index of a group of stacks that are identical near the
+/// root. The `shift` outermost locations of those stacks are the missing callers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     group: u32,

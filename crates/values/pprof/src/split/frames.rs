@@ -70,7 +70,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Describes which range of the sorted sample indexes in `FrameWriter::order` belongs to each series of a service.
+/// Where the samples of each series are in `FrameWriter::order`, which lists the samples of one service sorted by series.
 struct SampleOrder {
     /// For each series, the position of its first sample in `FrameWriter::order`. One more entry marks the end of the last series.
     starts: Vec<usize>,
@@ -78,7 +78,7 @@ struct SampleOrder {
     sets: Vec<u32>,
 }
 
-/// Whether any sample of the profile has a span id or a trace id.
+/// Which optional id columns the output needs. `spans` is true if any sample has a span id, and `traces` if any has a trace id.
 #[derive(Clone, Copy)]
 struct IdColumns {
     spans: bool,
