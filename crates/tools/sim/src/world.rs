@@ -49,7 +49,7 @@ pub(crate) enum Event {
     Do(WorldAction),
     /// A request arrives at an address, on which a process may be listening.
     Deliver(String, Job),
-    /// A step of the plan is due.
+    /// It is time to run one of the actions that were planned for this simulation run.
     Step(Step),
     /// A process has exited, for the given reason.
     Exited(ProcessId, String),
@@ -61,7 +61,7 @@ pub(crate) struct World {
     pub(crate) objects: Mutex<Objects>,
     pub(crate) etcd: Mutex<Etcd>,
     pub(crate) plant: PlantedBug,
-    /// The retention of all tenants, as the limits file currently sets it.
+    /// How long the profiles of every tenant are kept, as the limits file currently specifies.
     pub(crate) retention: Mutex<Duration>,
     seed: u64,
     stand_in_answers: AtomicU64,
@@ -81,7 +81,8 @@ struct State {
     failures: Vec<String>,
 }
 
-/// The record of a run. The hash is always computed, but the lines are kept only if the run is traced.
+/// The log of the events of a simulation run. A hash of its lines is always computed, but the lines themselves are kept only if tracing is
+/// enabled.
 #[derive(Default)]
 struct Trace {
     lines: Option<Vec<String>>,
@@ -138,12 +139,12 @@ impl World {
         self.stand_in_answers.load(Ordering::Relaxed)
     }
 
-    /// Returns the true time since the start of the run.
+    /// Returns the simulated time since the start of the run, independent of the clock of any process.
     pub(crate) fn now(&self) -> Duration {
         self.state.lock().now
     }
 
-    /// Returns the true Unix time in milliseconds. The object store uses it as its clock.
+    /// Returns the simulated Unix time in milliseconds, independent of the clock of any process. The object store uses it as its clock.
     pub(crate) fn unix_ms(&self) -> i64 {
         EPOCH_NS / 1_000_000 + i64::try_from(self.now().as_millis()).unwrap_or(i64::MAX)
     }
@@ -194,27 +195,27 @@ impl World {
 
     /// Sends a request from a process to the object store or etcd.
     ///
-    /// `there` is the delay until the request arrives. `work` then executes it, even if the process has died. `back` is the further delay
-    /// until the result reaches the process, or `None` if the response is lost.
+    /// The request arrives after `request_delay`, and `work` then executes it, even if the process has died. The result reaches the process
+    /// after a further `response_delay`. If that is `None`, the response is lost.
     pub(crate) fn send_request<T: Send + 'static>(
         self: &Arc<Self>,
         process: ProcessId,
-        there: Duration,
-        back: Option<Duration>,
+        request_delay: Duration,
+        response_delay: Option<Duration>,
         work: impl FnOnce(&Arc<Self>) -> T + Send + 'static,
     ) -> Pin<Box<dyn Future<Output = T> + Send>> {
         let (reply, outcome) = oneshot::channel();
         let send_request = move |world: &Arc<Self>| {
             let result = work(world);
-            let Some(back) = back else { return };
+            let Some(response_delay) = response_delay else { return };
             let answer = move |world: &Arc<Self>| {
                 if reply.send(result).is_ok() {
                     world.wake(process);
                 }
             };
-            world.schedule(back, Event::Do(Box::new(answer)));
+            world.schedule(response_delay, Event::Do(Box::new(answer)));
         };
-        self.schedule(there, Event::Do(Box::new(send_request)));
+        self.schedule(request_delay, Event::Do(Box::new(send_request)));
         Box::pin(async move {
             match outcome.await {
                 Ok(result) => result,

@@ -130,7 +130,8 @@ impl EtcdProcess {
     pub fn is_leader(&self) -> bool {
         let status = Self::send_http(self.port, "POST /v3/maintenance/status HTTP/1.0\r\nContent-Length: 2\r\n\r\n{}")
             .unwrap_or_default();
-        // The response contains `"member_id":"1"` in its header, and `"leader":"1"`.
+        // This member is the leader if `member_id` and `leader` are equal in its status response. Both are quoted numbers, as in
+        // `"leader":"1"`.
         let number =
             |name: &str| status.split_once(&format!("\"{name}\":\"")).and_then(|(_, rest)| rest.split('"').next());
         number("leader").is_some_and(|leader| leader != "0" && number("member_id") == Some(leader))

@@ -9,8 +9,8 @@ use flamelake_pprof::frame::{
     Function, LabelledSampleRange, Line, Location, Mapping, ProfileFrame, StringTable, ValueType,
 };
 
-/// Builds a profile frame for one service. Each call of [`start_series`](Self::start_series) starts a new group of samples with its own
-/// labels.
+/// Builds a profile frame, the server's internal encoding of one profile, for one service. Each call of
+/// [`start_series`](Self::start_series) starts a new group of samples with its own labels.
 #[derive(Clone, Debug)]
 pub struct ProfileFrameBuilder {
     service: String,
@@ -240,7 +240,8 @@ impl Assembler {
         ValueType { kind: self.string(kind), unit: self.string(unit) }
     }
 
-    /// Returns the location of a function. Each function name has exactly one.
+    /// Returns the id of the location for the function `name`, adding the function if it is new. Each function name has exactly one
+    /// location.
     fn location(&mut self, name: &str) -> u32 {
         if let Some(id) = self.function_ids.get(name) {
             return *id;

@@ -21,7 +21,7 @@ pub enum MissingTestPrerequisite {
 }
 
 impl MissingTestPrerequisite {
-    /// The name that `scripts/lib/skips.py` expects in the first column.
+    /// Returns the name of this prerequisite in the file of skipped tests. `scripts/lib/skips.py` reads it from the first column.
     fn name(self) -> &'static str {
         match self {
             Self::Tool => "tool",
@@ -39,8 +39,8 @@ impl MissingTestPrerequisite {
 /// If `kind` is [`MissingTestPrerequisite::Tool`] and `CI=true`, or if the file of skips cannot be written.
 pub fn report_skipped_test(test_name: &str, kind: MissingTestPrerequisite, reason: impl Display) {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    // Prefer the test name from nextest. Helper functions pass the same `test_name` for several tests, so the summary would
-    // count too few.
+    // Prefer the test name that nextest provides. A helper that several tests share passes the same `test_name` for all of them, so the
+    // summary of skipped tests would count them as one.
     let test = match (variable("NEXTEST_BINARY_ID"), variable("NEXTEST_TEST_NAME")) {
         (Some(binary), Some(test)) => format!("{binary} {test}"),
         _ => test_name.to_owned(),

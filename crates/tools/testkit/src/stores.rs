@@ -17,7 +17,7 @@ pub enum ObjectStoreKind {
     MinioLocked,
     /// Microsoft's emulator of Azure Blob Storage.
     Azurite,
-    /// Our mock of Google Cloud Storage, which accepts one write per second and name.
+    /// Our mock of Google Cloud Storage. It refuses a write with status 429 if the same object was changed less than a second ago.
     GcsMock,
 }
 

@@ -19,7 +19,7 @@ pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
         .args(["ls-files", "-z"])
         .current_dir(workspace_root())
         .output()
-        .context("cannot run git")?;
+        .context("cannot run git to list the tracked files: check that it is installed")?;
     ensure!(output.status.success(), "`git ls-files` failed: {}", String::from_utf8_lossy(&output.stderr));
     let text =
         String::from_utf8(output.stdout).context("`git ls-files` listed a file whose name is not valid UTF-8")?;

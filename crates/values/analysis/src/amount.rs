@@ -49,7 +49,7 @@ fn is_count(unit: &str) -> bool {
     matches!(unit, "" | "count" | "objects" | "samples" | "goroutines")
 }
 
-/// Formats a number of things as a whole number. An average that would round to zero is `<1`, because the things did exist.
+/// Formats a count as a whole number. A positive value that would round to zero, such as an average of 0.3 objects, is shown as `<1`.
 fn format_count(value: f64) -> String {
     match value.round() {
         0.0 if value > 0.0 => "<1".to_owned(),

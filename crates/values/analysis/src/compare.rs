@@ -64,8 +64,8 @@ const UNCERTAIN_MAX: usize = 3;
 /// Minimum fraction of the cost that must shift between kinds of request before the result gets a note about it. Such a shift occurs when
 /// some kinds of request become more frequent relative to others.
 const MIX_NOTED: f64 = 0.02;
-/// Limits how much of the change between two sets of benchmark runs may be attributed to a faster or slower machine. The limit is given in
-/// standard errors of the change in total cost.
+/// How much of the cost change between two sets of benchmark runs may be blamed on a faster or slower machine. The unit is the standard
+/// error of the change in total cost: with an error of 2 %, the limit is about 6 %.
 const MACHINE_ERRORS: f64 = 3.0;
 
 /// The parameters of a comparison.
@@ -83,7 +83,7 @@ pub struct ProfileComparisonOptions {
     /// Whether the baseline and the candidate are known to have had the same load, as in a benchmark. A change in cost is then not
     /// attributed to more or fewer requests.
     pub same_load: bool,
-    /// Whether [`Comparison::functions`] is filled.
+    /// Whether the result also lists functions that did not change significantly, in [`Comparison::functions`].
     pub all_functions: bool,
 }
 
@@ -200,8 +200,8 @@ fn estimate_work<'a>(
 ) -> Work<'a> {
     let kinds = match contrast {
         Some(contrast) if data.has_history => &contrast.kinds[..],
-        // Without a history of the baseline over time, the first entry of `kinds` covers all call paths instead of one kind of request.
-        // Skip that entry, because `Work` estimates the change of the whole workload anyway.
+        // If the baseline has no usable history, the kinds of request could not be learned from it. The first entry of `kinds` then covers
+        // all call paths. Skip it, because `Work` estimates the change of all traffic together anyway.
         Some(contrast) => contrast.kinds.get(1..).unwrap_or_default(),
         None => &[],
     };
@@ -356,8 +356,8 @@ impl RowWriter<'_> {
         let [baseline, candidate] = self.shares(test.estimate, self.options.by);
         let [low, high] = test.result.interval(self.options.confidence);
         let change = candidate - baseline;
-        // The statistical test gives a confidence interval for the change in the function's cost. This entry shows the change in its share
-        // of the total instead. So scale the interval by the function's share divided by its cost.
+        // This entry shows the change in the function's share of the total, but the test's confidence interval is for the change in its
+        // cost. Convert the half-width of the interval by multiplying it with the ratio of share to cost.
         let reach = (high - low) / 2.0 * (baseline + candidate) / (test.estimate.before + test.estimate.after);
         FunctionCostChange {
             function: self.work.name(test.estimate),

@@ -22,7 +22,8 @@ use crate::world::{ETCD, Event, ProcessId, World};
 
 /// The timeout of a call to etcd.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A process's watch on etcd keys fails once this many consecutive checks have found its network link to etcd cut.
+/// While the network link between a process and etcd is cut, the process's subscription to key changes (its etcd watch) polls the link. The
+/// subscription fails after this many unsuccessful checks in a row.
 const LINK_CHECKS_MAX: u32 = 6;
 
 /// The state of the etcd cluster.
@@ -68,7 +69,8 @@ impl World {
             self.schedule(ends - now, Event::Do(Box::new(move |world| world.end_lease(lease))));
             return;
         }
-        // Leases do not expire while etcd is down, because its timers restart when it comes back. Try again later.
+        // Revoking the lease fails while etcd is down, so try again in a second. A real etcd does not expire leases while it is down
+        // either.
         if poll_to_completion(keys.revoke(lease)).is_err() {
             self.schedule(Duration::from_secs(1), Event::Do(Box::new(move |world| world.end_lease(lease))));
             return;
@@ -213,7 +215,8 @@ struct Link {
 }
 
 impl Link {
-    /// Waits while the link is cut. Returns false if it stays cut for too long, which ends the watch.
+    /// Waits until the process can reach etcd again. Returns false if the network link stays cut for too long, which ends the process's
+    /// subscription to key changes.
     async fn wait_until_reachable(&self) -> bool {
         for _ in 0..LINK_CHECKS_MAX {
             if self.world.can_reach(&self.name, ETCD) {

@@ -19,7 +19,8 @@ use rand::Rng;
 use crate::report::CatalogCommitCounts;
 use crate::world::{Event, ProcessId, STORE, World};
 
-/// The delay of a late or repeated request. It exceeds the request timeout, but is far shorter than any grace period.
+/// How long a request is delayed, in milliseconds, if a fault makes it arrive late or a second time. The delay exceeds the client's
+/// timeout, but is far shorter than the grace periods before data is deleted.
 const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 
 /// The contents of the object store.
@@ -55,8 +56,8 @@ impl Objects {
         keys
     }
 
-    /// Whether the folder of a delete request has an object called `name`. The request is found by the unique text `tag` in its stored
-    /// `request.json`.
+    /// Whether a tenant's request to delete profiles has an object called `name` in its folder in the bucket. `tag` selects the request: it
+    /// is a text that occurs only in that request's `request.json`.
     pub(crate) fn has_delete_object(&self, tenant: &str, tag: &str, name: &str) -> bool {
         self.below(&format!("tenants/{tenant}/deletes/")).any(|(key, object)| {
             key.strip_suffix("request.json").is_some_and(|folder| {
@@ -73,10 +74,10 @@ impl Objects {
             .any(|(folder, _)| !self.objects.contains_key(&format!("{folder}/block.json")))
     }
 
-    /// Deletes an object, or truncates it to its first bytes if `cuts` is set.
-    pub(crate) fn damage(&mut self, key: &str, cuts: bool) {
+    /// Damages the object `key`. If `truncate` is true, only its first 30 bytes are kept. Otherwise the object is deleted.
+    pub(crate) fn damage(&mut self, key: &str, truncate: bool) {
         match self.objects.get_mut(key) {
-            Some(object) if cuts => object.bytes.truncate(30),
+            Some(object) if truncate => object.bytes.truncate(30),
             _ => drop(self.objects.remove(key)),
         }
     }
@@ -287,8 +288,8 @@ impl ObjectStore for SimStore {
             let keys: Vec<String> = locations.iter().map(ToString::to_string).collect();
             let left = store.world.draw(|rng| if rng.random_bool(0.1) { rng.random_range(0..=keys.len()) } else { 0 });
             let work = move |objects: &mut Objects, _| {
-                // A bulk delete that fails partway leaves every second key behind (the first, the third and so on), up to `left` keys. That
-                // creates gaps in a sequence of numbered objects, which simply stopping early would not.
+                // Simulates a bulk delete that fails partway: the keys at positions 0, 2, 4 and so on are not deleted, up to `left` of
+                // them. Numbered objects then remain with gaps between them, which would not happen if the delete just stopped early.
                 let is_left = |at: usize| keys.len() > 1 && at.is_multiple_of(2) && at / 2 < left;
                 for key in keys.iter().enumerate().filter(|(at, _)| !is_left(*at)).map(|(_, key)| key) {
                     if objects.objects.remove(key).is_some() {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use crate::judge::subject::MeasuredResource;
 use crate::reading::AggregatedProfileValue;
 
-/// Maximum number of processes whose stacks are read individually, in the baseline and again in the candidate. They show how much processes
-/// with the same code differ.
+/// Maximum number of processes, in the baseline and in the candidate each, whose call stacks are read separately. Comparing these processes
+/// shows how much costs vary between processes that run the same code.
 const PROCESSES_MAX: usize = 8;
 
 /// The properties of a comparison that follow from its request, before any profile is read.
@@ -74,8 +74,9 @@ impl ProfileSetCosts {
         self.processes.iter().filter(|process| process.cost > 0.0 && !shared.contains(&process.fingerprint)).collect()
     }
 
-    /// Chooses up to eight processes whose stacks are read individually, and returns their fingerprints. They are spread evenly from the
-    /// cheapest to the costliest, and do not occur in `compared_with`. The limit keeps a comparison fast even for a large fleet.
+    /// Chooses up to eight processes whose call stacks will be read separately, and returns their fingerprints (ids). The choice covers the
+    /// range from the costliest process to the cheapest, and skips processes that also occur in `compared_with`. The limit keeps a
+    /// comparison fast even for a large fleet.
     pub fn choose_representative_processes(&self, compared_with: &Self) -> BTreeSet<u64> {
         let mut own = self.own_processes(compared_with);
         if own.len() < 2 {
@@ -85,8 +86,9 @@ impl ProfileSetCosts {
         own.iter().step_by(own.len().div_ceil(PROCESSES_MAX)).map(|process| process.fingerprint).collect()
     }
 
-    /// Returns the factor that converts the variance between single processes into the variance of their mean. For example, with four
-    /// equally costly processes, the factor is 1/4. Processes that are also in `other` add no variance, and so do not add to the factor.
+    /// Returns the factor that converts the variance of one process's cost into the variance of the mean cost of all processes. For four
+    /// equally costly processes, it is 1/4. A process that is also in `other` affects both sets of profiles equally, so it adds nothing to
+    /// the factor.
     pub(super) fn process_weight(&self, other: &Self) -> f64 {
         let whole: f64 = self.processes.iter().map(|process| process.cost.max(0.0)).sum();
         self.own_processes(other).iter().map(|process| (process.cost / whole).powi(2)).sum()

@@ -7,8 +7,8 @@ use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
 use crate::percent::{format_percent, format_percent_change};
 
-/// If a CI check cannot decide, its message suggests how many benchmark runs to record. Above this number, it suggests a higher threshold
-/// or a steadier machine instead.
+/// If a CI check cannot decide, its message suggests how many benchmark runs to record. If more than this many runs would be needed, it
+/// suggests allowing more growth or using a less noisy machine instead.
 const RUNS_MAX: f64 = 1000.0;
 /// This margin is added to the allowed growth. Otherwise a rounding error could fail a check that allows no growth at all.
 const ROUNDING: f64 = 1e-9;
@@ -72,8 +72,8 @@ impl CostGrowthUpperBound {
         Self { change: result.difference, high, lasting }
     }
 
-    /// Returns by what factor the number of profiles must grow before the CI check can decide. For that, the uncertainty must shrink to the
-    /// allowed growth `max_growth` or to the measured growth, whichever is larger.
+    /// Returns how many times as many profiles the CI check would need to reach a decision. It can decide once the margin of error is no
+    /// larger than the allowed growth `max_growth`, or than the measured growth.
     fn count_profiles_factor(self, max_growth: f64) -> Option<f64> {
         count_profiles_factor(self.high - self.change, self.lasting, max_growth.max(self.change))
     }

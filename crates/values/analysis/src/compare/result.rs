@@ -172,8 +172,8 @@ pub struct AmbiguousRequestCostGrowth {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Ceiling")]
 pub struct CostGrowthUpperBound {
-    /// The measured change in cost. If the baseline and the candidate are known to have had the same load, it is the change of the total
-    /// cost. Otherwise it is the change of the function that may have grown most.
+    /// The measured change in cost, to which the margin of error is added to get `high`. If the load is known to be the same, this is the
+    /// change of the total cost. Otherwise it is the change of the function whose confidence interval reaches highest.
     pub change: f64,
     /// The upper end of the confidence interval of `change`, at the confidence level of the comparison.
     pub high: f64,
@@ -288,9 +288,9 @@ pub struct Comparison {
     pub suspicion: Option<SuspectedRegression>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.
     pub ceiling: Option<CostGrowthUpperBound>,
-    /// The verdict on the candidate. A failing verdict is set for a regression, unless the first function in `changed` that grew already
-    /// describes that regression completely. A passing verdict is set only if two versions of a service are compared, and there are enough
-    /// earlier profiles.
+    /// The pass or fail verdict on the candidate, if there is one. A regression gives `fail`. Outside a check of a release, that verdict is
+    /// omitted if the first grown function in `changed` already describes the regression completely. `pass` requires two versions of a
+    /// service, and enough older profiles to know how the service normally varies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<RegressionVerdict>,
     /// Caveats that help to interpret the result.

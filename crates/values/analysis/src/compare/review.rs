@@ -42,16 +42,16 @@ const LISTED_MAX: usize = 100;
 /// significant. Its growth must then be at least this fraction of the total growth that traffic does not explain.
 const SUSPECT_SHARE: f64 = 0.5;
 
-/// Whether the baseline and the candidate are two versions of a service, and have enough profiles for a verdict on the release. The
-/// server's background check for regressions requires the same duration of profiles.
+/// Whether the comparison can give a pass or fail verdict on a release. That requires two versions of a service, each with enough seconds
+/// of profiles. The minimum is the same as in the server's background search for regressions.
 pub(super) fn is_release(found: &Comparison, setup: &ComparisonRequestProperties) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
 }
 
-/// Prepares the baseline and the candidate in `table` for the search for regressions. If `has_history` is true, the time slices of the
-/// baseline and of earlier profiles show how the mix of requests varies. Otherwise that mix is assumed to be constant.
+/// Prepares the call trees of the baseline and the candidate in `table` to be searched for regressions. If `has_history` is true, the time
+/// slices of the baseline and of older profiles show how the mix of requests normally varies. Otherwise that mix is assumed to be constant.
 pub(super) fn prepare_contrast<'a>(
     table: &'a ComparisonTable,
     found: &Comparison,
@@ -81,8 +81,8 @@ pub(super) struct Review<'a, 'b> {
     pub(super) work: &'b Work<'a>,
     /// The t-tests of the functions: first those of their self costs, then those of their costs including callees.
     pub(super) tests: &'b [FunctionTests; 2],
-    /// The baseline and the candidate, prepared for the search for regressions, and what they measure. `None` unless the profiles measure
-    /// time or allocations.
+    /// The call trees of the baseline and the candidate, ready to be searched for regressions, and the resource that the profiles measure.
+    /// `None` unless that resource is time or allocations.
     pub(super) contrast: Option<(&'b Contrast<'a>, MeasuredResource)>,
     pub(super) is_release: bool,
     /// The smallest growth that counts, as a fraction of the baseline's total.
@@ -172,10 +172,10 @@ impl<'a> Review<'a, '_> {
         match self.work.source {
             WorkSource::Controls => None,
             WorkSource::Unknown => Some(NonRegressionReason::UnclearWork),
-            // If all functions grew evenly under the same load, the machine may just have been slower, so the growth is normally excused.
-            // The next two arms are the exceptions:
-            // - The total cost did not change significantly. A CI check can then fail only because of a single function, so excusing them
-            //   all would hide a real regression.
+            // If all functions grew evenly under the same load, the machine may just have been slower, so normally none counts as a
+            // regression. The next two match arms are exceptions:
+            // - The total cost did not change significantly. The CI check of the total then passes, so it would miss a regression unless
+            //   single functions can fail.
             // - The candidate runs new code, which a slower machine cannot explain.
             WorkSource::SameLoad if found.tested > 0 && !found.total_changed => None,
             WorkSource::SameLoad if self.contrast.is_some_and(|(contrast, _)| contrast.has_new_code()) => None,
@@ -225,17 +225,18 @@ impl<'a> Review<'a, '_> {
         let is_outweighed = || {
             let handlers = contrast.handlers.enclose(&self.work.table.call_paths, &function.paths);
             let net = self.work.measure(&join_ranges([handlers, function.paths.clone()].concat()));
-            // A saving in the other code of the same request handlers can offset the function's growth. It counts only if it is larger than
-            // sampling noise can explain.
+            // If other code in the same request handlers became cheaper, that saving can cancel out this function's growth. Accept the
+            // saving only if it is larger than sampling noise can explain.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
             let saving = growth.additional_cost() - net.additional_cost();
             net.additional_cost() < SHOWN_FRACTION_MIN * growth.additional_cost()
                 && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
-        // Traffic is estimated from the other code that serves the same requests. If one function dominates that code and became faster,
-        // traffic is underestimated, and the tested function wrongly seems slower. `dominant` is the share of that code's cost at which a
-        // function dominates it. It is lower if the load is known to be the same, because a speed-up is then the likelier reason for a
-        // drop.
+        // A function can wrongly seem slower because another one became faster. Traffic is estimated from the other code that serves the
+        // same requests, so a speed-up in the function that dominates that code looks like less traffic.
+        //
+        // `dominant` is the share of that code's cost from which a function counts as dominating. It is lower if the load is known to be
+        // the same, because a drop in cost is then more likely a speed-up.
         let dominant = if same_load { 0.5 } else { DOMINANT_SHARE };
         let has_faster_neighbour = || {
             self.work.kinds[0].controls >= ROBUST_COUNT_MIN
@@ -256,8 +257,8 @@ impl<'a> Review<'a, '_> {
         let (contrast, subject) = self.contrast?;
         let matters = |estimate: &&Estimate| estimate.change() >= subject.share_min().max(WORK_NOTED * estimate.before);
         let suspects = Vec::from_iter(grown.iter().filter(matters).filter_map(|estimate| self.to_suspect(*estimate)));
-        // A main loop contains all of the additional cost, but its name does not help to find the cause. Prefer its
-        // callees.
+        // A function that only dispatches requests, such as a main loop, includes the additional cost of its callees. Naming it would not
+        // help to find the cause, so prefer a callee that accounts for the growth.
         let is_too_wide = |outer: &SuspectFunction<'_>| {
             let explains = |inner: &SuspectFunction<'_>| {
                 inner.function.depth > outer.function.depth
@@ -311,8 +312,8 @@ impl<'a> Review<'a, '_> {
             let change = if has_precise_work { estimate.change() } else { self.work.undo_estimate(*estimate) };
             unexplained >= WORK_NOTED && change >= SUSPECT_SHARE * unexplained
         };
-        // The server's background check links each regression that it finds to a comparison like this one. A user who follows the link must
-        // see the function, so list every function that the background check could report.
+        // The server also searches for regressions in the background, and links each finding to a comparison like this one. A user who
+        // follows that link expects to see the same function. So include every function that the background search could report.
         let reportable = match self.contrast {
             Some((contrast, _)) if !found.same_load => contrast.list_reportable(),
             _ => Vec::new(),

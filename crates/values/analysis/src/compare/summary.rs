@@ -147,8 +147,8 @@ impl Comparison {
         growth + &caveat
     }
 
-    /// Returns a sentence that says why no regression is reported. Either a function that the summary names grew for a harmless reason, or
-    /// no function of the release grew clearly enough.
+    /// Returns a sentence that explains why no regression is reported. It says either why the growth of a function in the summary does not
+    /// count, or that no function grew clearly enough.
     fn state_pass(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
         if self.is_uncorrected_for_traffic() {
             return None;
@@ -260,8 +260,9 @@ impl Comparison {
         if has_wide_work && (self.tested == 0 || named.is_empty()) {
             return None;
         }
-        // If the summary reports a suspected regression, a second sentence about uncorrected or untested costs adds nothing. It would name
-        // library functions, whereas the suspected regression names the application function that calls them.
+        // Omit this sentence if the costs are untested or not corrected for traffic, and the summary already reports a suspected
+        // regression. It would only name library functions, whereas the suspected regression names the application function that calls
+        // them.
         if self.suspicion.is_some() && (self.is_uncorrected_for_traffic() || self.tested == 0) {
             return None;
         }

@@ -17,9 +17,9 @@ use crate::judge::own_code::ApplicationFunctions;
 use crate::judge::replaced::Replacements;
 use crate::judge::runtime_work::COLLECTOR;
 
-/// The time range of the baseline, and that of the candidate, is each divided into at most this many slices.
+/// Maximum number of time slices into which the baseline's time range is divided. The same limit applies to the candidate's.
 pub const TIME_SLICES_MAX: usize = 32;
-/// Only this many of the costliest functions are tested.
+/// Maximum number of functions that get a statistical test of their change in cost. The costliest functions are chosen.
 const TESTED_MAX: usize = 1_000;
 /// The estimated memory use of one function, including its names.
 const FUNCTION_BYTES: usize = 512;
@@ -71,8 +71,7 @@ pub struct ComparisonTable {
     numbers: FunctionNumbers,
     replacements: Replacements,
     paths: CallPathUnion,
-    /// Maps each call path in `paths` to its node in `call_paths`. `paths` has all call paths, whereas `call_paths` omits the very cheap
-    /// ones.
+    /// For each call path in `paths`, the matching node of the smaller tree `call_paths`, which omits the very cheap paths.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
     /// A smaller copy of `trie` that makes adding a row faster. It has nodes only for the functions that get a t-test of their cost
@@ -127,8 +126,8 @@ impl ComparisonTable {
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
-        // The t-tests add the samples of a renamed or replaced function to its caller. But users must see each function's real share of the
-        // cost. So those shares are computed with a second trie, which ignores replacements.
+        // For the t-tests, the samples of a renamed or replaced function count as its caller's. But the result must show each function's
+        // real share of the cost. Those shares therefore come from a second trie, built as if no function had been replaced.
         let none = Replacements::default();
         let all = vec![true; functions.len()];
         let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
@@ -156,8 +155,8 @@ impl ComparisonTable {
             let has_overhead = values.iter().any(|(path, _)| table.places[*path as usize].is_none());
             let exact = exact.as_ref().or(has_overhead.then_some(&table.trie));
             let mut shares = exact.map_or_else(|| judged.clone(), |trie| trie.add_up(&values));
-            // The last entry of `shares` stands for all garbage collector functions together. The trie has no node for that combined entry,
-            // so take its value from `judged`, which holds the shares that the t-tests use.
+            // The last entry of `shares` is the sum of all garbage collector functions. The trie does not compute that sum, so copy it from
+            // `judged`, the shares that the t-tests use.
             shares[judged.len() - 1] = judged[judged.len() - 1];
             for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.iter().zip(&judged)) {
                 for by in [OWN, TOTAL] {
@@ -249,9 +248,11 @@ impl ComparisonTable {
         ranked
     }
 
-    /// Returns 1 plus the number of points at which an average stack branches. A callee counts as a branch if it has less than 80 % of its
-    /// caller's cost. This indicates how many independent t-tests a stack gives, because functions in an unbranched chain have nearly the
-    /// same samples.
+    /// Estimates how many independent t-tests the functions of an average stack amount to. Functions in a call chain without branches have
+    /// nearly the same samples, so they count as one test.
+    ///
+    /// The result is 1 plus the number of branches in an average stack. A callee starts a branch if it has less than 80 % of its caller's
+    /// cost.
     pub(super) fn count_branchings(&self) -> f64 {
         let cost = |node: usize| self.columns.iter().map(|it| it.cost_of(&self.call_paths.subtree(node))).sum::<f64>();
         let branches =
@@ -278,7 +279,8 @@ struct StoredName<'a> {
     text: &'a str,
 }
 
-/// Lists the function names that occur in any stack with a value. `stable_names` has one entry for each name in `paths`.
+/// Lists the function names that occur in stacks with a non-zero cost. `stable_names` holds each name of `paths` without the parts that
+/// differ between builds.
 fn list_names<'a>(
     paths: &'a Tree,
     stable_names: &'a [Cow<'a, str>],

@@ -16,9 +16,10 @@ use crate::judge::noise::{ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, Variance, Weig
 /// The change in traffic is estimated only if the baseline and the candidate have enough code in common. The call paths that occur in both
 /// must make up at least this fraction of the baseline's cost.
 const COMMON_MIN: f64 = 0.25;
-/// Minimum number of groups of unchanged call paths for estimating the traffic of one kind of request, such as one route. With fewer
-/// groups, one changed function could be mistaken for a change in traffic. One group is enough for a kind that contains the regression, or
-/// that was inferred from the shape of the call tree.
+/// The traffic of one kind of request, such as one route, is estimated from groups of its unchanged call paths. At least this many groups
+/// are required, so that one changed function is not mistaken for a change in traffic.
+///
+/// One group is enough if the kind contains the regression, or if the kind was inferred from the shape of the call tree.
 const KIND_CONTROLS_MIN: usize = 3;
 
 /// The cost of a function in the baseline and in the candidate, corrected for the change in traffic.
@@ -46,13 +47,14 @@ impl Estimate {
 
 /// How the number of requests or jobs of one kind changed from the baseline to the candidate.
 pub(super) struct KindGrowth {
-    /// The number of such requests in the candidate, as a multiple of their number in the baseline.
+    /// The number of requests of this kind in the candidate, divided by their number in the baseline. For example, 1.2 means 20 % more
+    /// requests.
     pub(super) growth: f64,
-    /// The variance of the estimate `growth` that is due to sampling noise, divided by the square of `growth`.
+    /// The relative variance of `growth` (its variance divided by its square) that comes from sampling noise.
     pub(super) sampling: f64,
-    /// The variance of the estimate `growth` that is not due to sampling noise, divided by the square of `growth`.
+    /// The relative variance of `growth` (its variance divided by its square) that comes from sources other than sampling noise.
     pub(super) variance: f64,
-    /// The number of such requests in each row (time slice or process) of the table, in an arbitrary unit.
+    /// For each row (time slice or process) of the comparison table, the estimated number of requests of this kind, in an arbitrary unit.
     pub(super) rows: Vec<f64>,
     /// `growth` is estimated from groups of call paths that are presumed unchanged. This is the number of those groups.
     pub(super) controls: usize,
@@ -61,8 +63,8 @@ pub(super) struct KindGrowth {
 /// How the overall change in traffic between the baseline and the candidate was determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WorkSource {
-    /// The change in traffic is estimated from the growth of call paths whose code is presumed unchanged (the *controls*). If the user has
-    /// said that the load was the same, the estimate corrects for a slower or faster machine instead.
+    /// The change in traffic was estimated from the growth of call paths whose code is presumed unchanged. Those paths act as a control
+    /// group. If the user has said that the load was the same, their growth is attributed to a slower or faster machine instead.
     Controls,
     /// The user has said that the load is the same.
     SameLoad,
@@ -100,9 +102,8 @@ pub(super) struct Work<'a> {
     /// For each function, its samples in the baseline, split by kind of request. Each pair holds an index in `kinds` and a sample count. A
     /// function has two lists of pairs: one for its self cost, and one for its cost including callees.
     samples: Vec<[Vec<(usize, f64)>; 2]>,
-    /// The indexes of the functions whose code is presumed unchanged. A function qualifies if at most a tenth of its self cost is in call
-    /// paths that the regression affects. Those are the paths of the regressed function, and background tasks of the runtime such as
-    /// garbage collection.
+    /// The indexes of the functions whose code is presumed unchanged. At most a tenth of such a function's self cost may be in call paths
+    /// that a regression can inflate. Those are the paths of the regressed function, and of background tasks such as garbage collection.
     pub(super) controls: Vec<usize>,
 }
 
@@ -158,9 +159,10 @@ impl ControlReader<'_> {
         is_supported.then_some(all)
     }
 
-    /// Re-estimates the growth in traffic from the self costs of functions instead of from call paths, and stores it in `all`. This is
-    /// needed if no regression was searched for and excluded beforehand. A slower function that every call path uses makes all paths grow,
-    /// which looks like more traffic. Among self costs, it is just one outlier.
+    /// Re-estimates the growth in traffic from the self costs of functions instead of from call paths, and stores it in `all`.
+    ///
+    /// This is needed if the call paths may still contain a regression. Suppose that the allocator became slower. Every call path that
+    /// allocates then grows, which looks like more traffic. Among self costs, only the allocator grows, so it stands out as an outlier.
     fn measure_by_functions(&self, all: &mut KindGrowth) {
         let functions = &self.table.functions;
         let own_costs =
@@ -172,13 +174,14 @@ impl ControlReader<'_> {
         }
     }
 
-    /// Returns the growth in traffic that corresponds to a constant load. Correcting costs with it leaves them as they were measured.
+    /// Returns an estimate which says that the traffic did not change. Costs that are corrected with it stay as they were measured.
     fn assume_unchanged(&self, source: WorkSource) -> KindGrowth {
         let table = self.table;
         let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
-        // If the traffic is unknown, each time slice's total cost is used instead, so the t-tests see only each function's share of that
-        // total. They would miss the noise of the total itself, so compute its variance here. If the load is known to be the same, the
-        // t-tests already include that noise.
+        // Decide whether the variance of the total cost must be added to the t-tests. If the traffic is unknown, each time slice's total
+        // cost stands in for it. The t-tests then see only each function's share of that total, and miss the noise of the total itself. So
+        // compute that noise here, from the total of each slice relative to the mean. If the load is known to be the same, the t-tests
+        // already include it.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
             let levels = Vec::from_iter(table.columns_of(ComparisonRowScope::Slice(side)).map(level));
@@ -202,8 +205,8 @@ impl ControlReader<'_> {
             let Some(whole) = self.measure(&kind.paths, least) else { continue };
             let growth_of_whole = whole.growth;
             measured.push((&kind.paths[..], whole));
-            // In earlier profiles, two routes can rise and fall together by chance, and so be mistaken for one kind of request. So if one
-            // subtree grew clearly differently from the rest of its kind, estimate the traffic of that subtree separately.
+            // Call paths are grouped into one kind of request if their costs rose and fell together in earlier profiles. That can happen to
+            // two routes by chance. So if a subtree grew clearly differently from its kind as a whole, estimate its traffic separately.
             for piece in kind.paths.chunks(1).filter(|piece| piece[0].len() >= ROBUST_COUNT_MIN) {
                 let Some(own) = self.measure(piece, ROBUST_COUNT_MIN) else { continue };
                 let variance = own.variance + 2.0 / self.table.columns[0].cost_of_paths(piece);
@@ -261,9 +264,10 @@ impl<'a> Work<'a> {
         Self { table, source, unchanged, kinds, skips_warm_up: false, kind_of_node, samples, controls }
     }
 
-    /// Returns the traffic growth of each kind of request, paired with that kind's share of the baseline's cost. The first entry has the
-    /// growth of all traffic together. Its share covers the cost without a separate estimate, including background tasks of the runtime
-    /// such as garbage collection.
+    /// Returns the traffic growth of each kind of request, paired with that kind's share of the baseline's cost.
+    ///
+    /// The first pair is the fallback, with the growth of all traffic together. Its share covers the kinds that have no estimate of their
+    /// own, and background tasks such as garbage collection.
     pub(super) fn list_shares(&self) -> Vec<(&KindGrowth, f64)> {
         let before = &self.table.columns[0];
         let background = self.table.call_paths.list_background();

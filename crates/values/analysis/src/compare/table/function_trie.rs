@@ -17,8 +17,8 @@ pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
 #[derive(Debug)]
 pub(super) struct FunctionTrie {
     trie: CallTrie,
-    /// For each call path, a trie node and a function number. The node is that of the path itself or, if it has no node, of its nearest
-    /// caller that has one. The function is the one to which the path's self cost is attributed.
+    /// Says where the cost of each call path is added, as a pair of trie node and function number. The node collects costs including
+    /// callees; a path without its own node uses that of its nearest caller. The function receives the path's self cost.
     owners: Vec<(u32, u32)>,
     /// For each function that has a node in the trie: the function's number, and the ID of its name in the trie.
     names: Vec<(u32, u32)>,
@@ -35,9 +35,9 @@ impl FunctionTrie {
         replaced: &Replacements,
         wanted: &[bool],
     ) -> Self {
-        // A renamed or replaced function cannot be compared between builds, so its cost and that of its callees go to its caller. A callee
-        // whose name occurs in both the baseline and the candidate keeps its cost. Names that a minifier generated are an exception,
-        // because they can mean a different function in each build.
+        // Give each name its function number, and a flag that says whether the name means the same function in both builds. Inside renamed
+        // or replaced code, only flagged functions keep their cost; the cost of the others goes to the caller. Names that a minifier
+        // generated are never flagged, because they can mean a different function in each build.
         let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
         let functions = Vec::from_iter(paths.names().map(of_name));
         let mut owners = Vec::with_capacity(places.len());
