@@ -85,10 +85,10 @@ impl CostsByTimeStep {
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Fills in the time series of the function in `row`, given the `series` of all selected profiles. If `should_fill_total_sums` is true,
-    /// it also fills in `row.total_sums`.
+    /// Fills in the self and total time series of the function in `row`. Each point is the value of `series`, which covers all selected
+    /// profiles, times the function's share of the samples. If `should_fill_total_sums` is true, `row.total_sums` is filled in too.
     ///
-    /// The function's share in a time step is computed over the last `window_steps` steps. See
+    /// The share is computed over a moving window of `window_steps` time steps. See
     /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
     pub fn fill_function_series(
         &self,

@@ -26,7 +26,7 @@ pub enum IncludedSamples {
     },
     /// Only the samples of certain spans or traces. They are shown as a sum, because a rate is not meaningful for a single request.
     Spans {
-        /// The sums of these samples.
+        /// The sum of the samples of the selected spans or traces, in each time step.
         kept: CostsByTimeStep,
         /// The unit of the sums.
         unit: String,
@@ -142,10 +142,13 @@ impl FilteredProfileAggregates {
     }
 }
 
-/// Returns each group-by group's share of the total. The shares add up to 1.
+/// Returns each label group's share of the total. The shares add up to 1.
 ///
-/// A share is computed from the group's value over all its processes (`together`), because averages per process do not add up. Groups whose
-/// profiles have no duration have no rate. They split the share that the other groups leave, in proportion to their sums.
+/// A share is computed from the field `together`, the value of all the group's processes combined, because averages per process do not add
+/// up.
+///
+/// A group whose profiles have no duration has a sum but no rate. If the groups with a rate make up 80 %, the groups without one divide the
+/// other 20 % in proportion to their sums.
 fn shares(total: &AggregatedProfileValue, groups: &[&AggregatedProfileValue]) -> Vec<f64> {
     let divide = |part: f64, whole: f64| if whole == 0.0 { 0.0 } else { part / whole };
     let by_sum = |group: &AggregatedProfileValue| {

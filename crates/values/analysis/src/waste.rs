@@ -132,9 +132,9 @@ struct Node {
     parent: usize,
     name: usize,
     value: f64,
-    /// The function that is held responsible for this node's cost. The pair says what kind of code it is, such as a library, and gives its
-    /// index in `names`. It is the innermost function on the stack that the service's developers wrote. If the stack has none, a library
-    /// function is used, because the profiled service may itself be that library.
+    /// The function to blame for this node's cost, as its origin (such as application or library) and its index in `names`. It is the
+    /// innermost application function on the stack. If the stack has none, a library function is used, because the profiled service may
+    /// itself be that library.
     owner: Option<(CodeOrigin, usize)>,
 }
 

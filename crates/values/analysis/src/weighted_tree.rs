@@ -15,8 +15,8 @@ const TICKS: f64 = (1_u64 << 46) as f64;
 /// The smallest integer to which a fractional weight may be scaled. Rounding then changes the weight by at most 0.05 %, which does not
 /// affect the displayed digits.
 const WHOLE_WEIGHT_MIN: f64 = 1000.0;
-/// The integer that represents the first weight added to a tree. Later weights are scaled in proportion: half that weight becomes half this
-/// integer. Weights are converted to integers so that their sums are exact.
+/// Weights are stored as fixed-point integers, so that their sums are exact. This constant sets the scale: the first weight that is added
+/// to a tree is stored as this integer. A later weight that is half as large is stored as half of it.
 const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 
 /// A call tree with two numbers per stack. One is the plain sum of its stored values. The other is its weighted value, which is its
@@ -29,7 +29,7 @@ pub struct WeightedTree {
     /// The values are integers because a sum of floats depends on the order of its terms. With floats, a query's result would depend on how
     /// the profiles are spread over storage blocks.
     units: Vec<i128>,
-    /// The weighted value that corresponds to 1 in `units`.
+    /// The factor that converts an integer in `units` to a weighted value, which is a contribution to a rate or an average.
     unit: f64,
     /// The common weight of all profiles that were added. `None` if their weights differ, or if the tree is empty.
     factor: Option<f64>,

@@ -82,7 +82,7 @@ impl CallGraph {
         let (order, _) = self.callers_first();
         let callers = self.callers(&order);
         let totals = self.totals(&order, &callers);
-        // Nodes below this cost are merged into larger ones, which bounds the size of the tree.
+        // `smallest` is the minimum cost of a tree node. Cheaper nodes are merged into larger ones, which bounds the size of the tree.
         let smallest = totals.iter().sum::<f64>() / PLACES_MAX.min(limits.samples_max / 2).max(1) as f64;
         let mut stacks = Stacks::new(limits, 0);
         let mut places: Vec<Vec<Place>> = vec![Vec::new(); order.len()];
@@ -91,7 +91,8 @@ impl CallGraph {
             let name = stacks.frames.intern_indexed_string(name, texts[name].as_ref())?;
             let file = stacks.frames.intern_indexed_string(file, texts[file].as_ref())?;
             let frame = stacks.frames.intern_function_line(name, file, line, line)?;
-            // Callers come first in `order`, so their nodes already exist.
+            // Create this function's tree nodes below the nodes of its callers. Those already exist, because `order` lists callers before
+            // their callees.
             let mut own_places = Vec::new();
             for (caller, share) in &callers[at] {
                 let above = caller.map(|caller| &places[caller][..]).filter(|above| !above.is_empty());
@@ -151,8 +152,8 @@ impl CallGraph {
         (order, parents)
     }
 
-    /// Lists the callers of each function with their shares of its cost. Calls that point backwards
-    /// in `order` are ignored.
+    /// Lists the callers of each function, each with its share of that function's cost. A call is ignored unless its caller comes before
+    /// its callee in `order`.
     fn callers(&self, order: &[usize]) -> Vec<Callers> {
         let mut rank = vec![0; order.len()];
         order.iter().enumerate().for_each(|(position, at)| rank[*at] = position);

@@ -29,7 +29,7 @@ pub(crate) fn is_recognised(text: &str) -> bool {
         && memchr::memmem::find(text.as_bytes(), b"fn=").is_some()
 }
 
-/// Decodes a callgrind file into one series per event.
+/// Decodes a callgrind file into one series per event (measured quantity, such as time or instructions).
 pub(crate) fn series(
     text: &str,
     source: &IngestQueryParams,
@@ -54,8 +54,8 @@ pub(crate) fn series(
     Ok(DecodedRequestBody { skipped: skipped.messages(), ..series.into() })
 }
 
-/// Returns two costs for each function: the part of its inclusive cost that no recorded call
-/// accounts for, and the cost of the recorded calls to it.
+/// Returns a pair of costs for each function. The second is the total cost of the recorded calls to the function. The first is the
+/// function's inclusive cost minus the second, so it is the cost that came from unrecorded callers.
 fn balances(costs: &Costs<'_>, column: usize) -> Vec<(f64, f64)> {
     let mut balances: Vec<_> = costs.own.iter().map(|own| (cost(own, column) as f64, 0.0)).collect();
     for (caller, callee, inclusive) in costs.calls.iter().filter(|(caller, callee, _)| caller != callee) {
@@ -87,7 +87,8 @@ fn graph(costs: &Costs<'_>, column: usize, entries: &[bool]) -> CallGraph {
     }
 }
 
-/// Returns the cost of one event. Trailing costs that a line omits are 0.
+/// Returns the cost at index `column` in a list with one cost per measured quantity. Returns 0 if the list is shorter, because callgrind
+/// lines may omit trailing zeros.
 fn cost(costs: &[i64], column: usize) -> i64 {
     costs.get(column).copied().unwrap_or_default()
 }

@@ -186,8 +186,10 @@ pub(crate) fn series(
     Ok(tables.map(|(name, tables)| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
 }
 
-/// Converts a parsed file into a profile, and returns it with its value for the label `__name__`. Returns `None` if the profile is empty.
-/// `second` is the factor that converts the file's start and end times to microseconds. `bytes` is the size of the file.
+/// Converts a parsed file into a profile. Returns the profile's name (the value of its `__name__` label) and the profile, or `None` if it
+/// is empty.
+///
+/// Despite its name, `second` is the number of microseconds in one unit of the file's start and end times. `bytes` is the size of the file.
 fn tables(
     file: &File<'_>,
     second: f64,
@@ -272,7 +274,7 @@ fn values_from_hits(nodes: &[Node<'_>], start: Option<f64>, end: Option<f64>) ->
     nodes.iter().map(|node| if all > 0.0 { hits(node) * interval } else { 0.0 }).collect()
 }
 
-/// The parent index of each node in the file.
+/// The shape of the file's call tree: for each node, the index of its parent.
 struct Tree {
     parents: Vec<Option<usize>>,
 }

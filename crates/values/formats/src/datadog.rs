@@ -1,4 +1,5 @@
-//! Decodes the form that Datadog's profilers send to their agent: an event with tags, and a file for each profile.
+//! Decodes the multipart form that Datadog's profilers upload to their agent. Its part `event` holds metadata such as tags, and each
+//! profile is a file in a part of its own.
 
 use bytes::Bytes;
 use flamelake_model::label_meaning::LabelMeaning;
@@ -117,7 +118,7 @@ fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Res
     }
     if tags.len() > TAGS_BYTES_MAX {
         return Err(FormatError::malformed(format!(
-            "the tags of the Datadog upload exceed the limit of {TAGS_BYTES_MAX} bytes"
+            "the tags of the Datadog upload exceed the limit of {TAGS_BYTES_MAX} bytes: send fewer or shorter tags"
         )));
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {

@@ -42,8 +42,8 @@ pub(crate) const COLLECTORS: &[&str] = &[
     "runtime.bgsweep",
     "runtime.gcStart",
     "ConcurrentGCThread::run",
-    // The JVM's worker pool has one of these two names, depending on the version. It is used almost only for garbage
-    // collection.
+    // The JVM's worker threads run one of the next two functions, depending on the JVM version. These threads do almost nothing but collect
+    // garbage.
     "GangWorker::run",
     "WorkerThread::run",
     "VM_G1CollectForAllocation::doit",

@@ -24,8 +24,8 @@ pub(super) fn compare_processes(fleets: [&ServiceProcesses; 2], since_ms: i64, s
     let rows = logs.map(|logs| WeightedLevels::from_levels(logs.into_iter()));
     let variance = Variance::from_processes(&rows).value.max(SPREAD_MIN.powi(2));
     let error = (variance * (1.0 / counts[0] + 1.0 / counts[1])).sqrt().max(SPREAD_MIN / 2.0);
-    // The new processes also cost more if a load balancer sends them more requests. In that case, the combined cost of old and new
-    // processes stays the same. So require that the combined cost has grown too.
+    // The new processes may cost more only because a load balancer moved requests to them from the old processes. That would not change the
+    // combined cost of old and new processes. So require that the combined cost has grown since the release.
     let [before, after] = [
         TimeSpan::new(since_ms - 2 * USAGE_INTERVAL_MS, since_ms),
         TimeSpan::new(span.from_ms, span.from_ms + 2 * USAGE_INTERVAL_MS),

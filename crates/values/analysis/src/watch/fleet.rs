@@ -67,7 +67,7 @@ impl TimeSpan {
 /// A selector and a time span that identify the profiles whose call stacks a background check needs.
 #[derive(Clone, Debug, Default)]
 pub struct ProfileSelection {
-    /// Selects the series of the profiles.
+    /// The label selector that the profiles must match.
     pub selector: Selector,
     /// Only profiles that began within this time span are selected.
     pub span: TimeSpan,
@@ -97,7 +97,7 @@ pub type StackReader<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 pub struct ProcessUsagePoint {
     /// The time that the profiles in this interval represent.
     pub span: TimeSpan,
-    /// Number of pushes.
+    /// The number of profiles that the process pushed in this interval.
     pub pushes: u64,
     /// For an amount such as CPU time, the rate in the profile type's unit per second. For a snapshot value such as memory in use, the
     /// average over the pushes.
@@ -186,7 +186,7 @@ impl ServiceProcesses {
         self.processes.iter().map(ProcessUsageHistory::span).reduce(TimeSpan::join)
     }
 
-    /// The version of a process, or an empty text.
+    /// Returns the value of the process's version label, or an empty string if it has no such label.
     pub fn version_of<'a>(&self, process: &'a ProcessUsageHistory) -> &'a str {
         process.labels.value_or_empty(&self.version_label)
     }
@@ -280,7 +280,8 @@ impl ServiceProcesses {
     pub fn mean_usage_per_second(&self, span: TimeSpan) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
-        // With two or more pauses, the service is taken to be a periodic job. A single pause is an outage, and does not lower the mean.
+        // `duty` is the fraction of the time in which the service runs. If its profiles have two or more pauses, it is treated as a
+        // periodic job, whose pauses lower its mean usage. A single pause is treated as an outage, and is ignored.
         let duty = match runs[..] {
             [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
             _ => 1.0,
@@ -348,7 +349,7 @@ pub fn environment_name_from_labels(labels: &Labels) -> String {
         .join("/")
 }
 
-/// Names a process by the values of some labels.
+/// Builds a display name for a process by joining its values for `labels` with `/`.
 pub(super) fn name_of(process: &ProcessUsageHistory, labels: &[String]) -> String {
     labels.iter().map(|name| process.labels.value_or_empty(name)).collect::<Vec<_>>().join("/")
 }

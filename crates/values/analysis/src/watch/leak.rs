@@ -25,17 +25,17 @@ use crate::judge::growth::FleetResourceUsage;
 use crate::judge::noise::quantile;
 use crate::judge::subject::MeasuredResource;
 
-/// The length of the window in which leaks are searched for. Memory that only follows the load falls again within a
-/// day.
+/// How much recent time a leak check examines. It is a whole day, because memory that merely rises with the traffic falls again within a
+/// day, while leaked memory does not.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
 /// A leak is *steep* if, between two restarts, the function's memory grows by this multiple of all other memory in its process. For
 /// example, that is 200 MiB if the rest of the process uses 100 MiB. A steep leak is reported after [`STEEP_MIN_MS`]. Unlike a slower leak,
 /// it does not need 14 hours of profiles, or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
-/// The thresholds for reporting a leak that grows at a moderate speed. They apply to the periods between restarts in which the function's
-/// memory keeps rising. These periods must cover at least `RISING_MIN_MS` of the last day. They must also make up at least the fraction
-/// `RISING_PART` of the processes' running time.
+/// Two thresholds for reporting a leak that is not steep. The check collects the periods between restarts in which the function's memory
+/// keeps rising. Together they must cover at least `RISING_MIN_MS` of the last day, and at least the fraction `RISING_PART` of the
+/// processes' running time.
 const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
 /// Between two restarts, a leak must grow by at least this fraction of the process's total memory or goroutines.
@@ -48,8 +48,8 @@ const LEVEL_PART: f64 = 0.05;
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// To measure memory at the start, middle or end of an uptime, the profiles of this many consecutive intervals of [`USAGE_INTERVAL_MS`] are
-/// averaged.
+/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`USAGE_INTERVAL_MS`]. Snapshots
+/// are taken at the start, middle and end of a period between restarts.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
 
@@ -59,9 +59,9 @@ pub struct LeakSite {
     /// The function to which the memory or goroutines are attributed. It is the innermost function in their stacks that is the service's
     /// own code, as opposed to a library.
     pub function: String,
-    /// The bytes or goroutines per push in the stacks that are attributed to `function`.
+    /// The bytes or goroutines in the stacks that are attributed to `function`, averaged over the pushed profiles.
     pub own: f64,
-    /// The bytes or goroutines per push in all stacks that contain `function`.
+    /// The bytes or goroutines in all stacks that contain `function`, averaged over the pushed profiles.
     total: f64,
 }
 
@@ -72,8 +72,9 @@ pub struct LeakSite {
 pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
     let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
-    // `calls` and `best` have one entry per tree node. `calls` holds the node's parent and name. `best` holds the function that is held
-    // responsible for the node's value, with its `rank`. Application code ranks highest, and the runtime lowest.
+    // Walk the call tree, and record two things for each node. `calls` gets the node's parent and function name. `best` gets the function
+    // to which the node's value is attributed, and that function's rank. It is the highest-ranking function on the stack: application code
+    // ranks highest, and the runtime lowest.
     let mut calls = vec![(0, 0)];
     let mut best = vec![("", 0)];
     let mut own = BTreeMap::<&str, f64>::new();
@@ -109,7 +110,8 @@ pub struct ResourceLeak {
     /// The number of processes that show the leak, and the number of processes that were examined: `[3, 4]` means 3 out of 4. Both count
     /// only the processes that were running near the end of the leak's latest occurrence.
     pub processes: [usize; 2],
-    /// When the leak was first seen: the start of the first uptime that shows it, in Unix milliseconds.
+    /// When the leak was first seen, in Unix milliseconds. It is the start of the first period between restarts in which a process shows
+    /// the leak.
     pub since_ms: i64,
     /// The version of the service that was running when the leak was first seen.
     pub version: String,
@@ -178,7 +180,7 @@ pub struct LeakCheckPlan {
     usage: FleetResourceUsage,
     /// The time span that is checked for leaks, which is the last day of the service's profiles.
     pub window: TimeSpan,
-    /// The labels that distinguish the processes.
+    /// The names of the labels, such as `pod`, that distinguish the service's processes from each other.
     pub process_labels: Vec<String>,
     /// The profiles to read first, in order to find the functions that may leak. Each entry belongs to one long period in which a process
     /// ran without a restart. It has three selections, for the start, the middle and the end of that period. Each selection comes with its
@@ -215,7 +217,8 @@ impl LeakCheckPlan {
         let mut plan = Self { subject: resource, fleet, usage, window, process_labels, probes: Vec::new(), processes };
         let mut uptimes = plan.cut(|_, point| point.value);
         uptimes.retain(Uptime::is_long);
-        // Prefer the most recent uptimes, because only they can show a leak from a new release. Among those, prefer the largest growth.
+        // Choose the uptimes (periods between restarts) in which to look for leaking functions. Prefer recent ones, because only they can
+        // show a leak from a new release. Among those, prefer the largest growth in usage.
         uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
         plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
         if plan.probes.is_empty() { Err(DetectableLeaks::ShortLives) } else { Ok(plan) }
@@ -302,8 +305,8 @@ impl LeakCheckPlan {
         let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
         let restarts =
             restarts.map(|uptime| ProcessRestart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
-        // Discard the uptimes (periods between restarts) that are too short to examine, unless they both begin and end with a restart.
-        // Restarts are inferred from drops in usage, and two drops within a short time are evidence against a leak.
+        // Discard the uptimes (periods between restarts) that are too short to examine. Keep a short one if it both begins and ends with a
+        // drop in usage, which looks like a restart. Usage that drops twice within a short time is evidence against a leak.
         uptimes.retain(|uptime| uptime.is_long() || uptime.restarts == [true, true]);
         uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);
@@ -319,8 +322,8 @@ impl LeakCheckPlan {
             // short, require a steeper rise.
             uptime.rise() >= (STEEP + f64::from(is_short(uptime))) * rest
         };
-        // If a process keeps its labels, a restart is only inferred from a drop in usage. When the time between drops is short and the rise
-        // is not steep, assume a buffer that is being emptied.
+        // A process can keep its labels across a restart, so restarts are inferred from drops in usage. A buffer that is emptied causes
+        // such drops too. Assume a buffer if the time between drops is short and the usage does not rise steeply.
         let is_buffer = |uptime: &Uptime| uptime.restarts.contains(&true) && is_short(uptime) && !is_steep(uptime);
         let rising = Vec::from_iter(uptimes.iter().filter(|uptime| uptime.keeps_rising(least) && !is_buffer(uptime)));
         let sum = |of: fn(&Uptime) -> f64| rising.iter().copied().map(of).sum::<f64>();

@@ -23,7 +23,7 @@ const PEERS_MIN: usize = 2;
 /// its stacks confirms that, the whole period is reported. The test itself covers only the last hour of the period. Processes below this
 /// threshold can be tested too, in a second pass.
 const OVER_MEDIAN: f64 = 1.5;
-/// The minimum additional CPU use of an outlier, in nanoseconds per second.
+/// An outlier must use at least this much more CPU than expected, in nanoseconds per second. That is 0.05 cores.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
 /// Maximum number of processes that [`find_cpu_outlier_processes`] tests in each of its two passes. The first pass tests processes with
 /// unusually high CPU use, and the second tests any process.
@@ -38,7 +38,7 @@ pub struct CpuOutlierProcess {
     pub labels: Labels,
     /// The version that the process runs.
     pub version: String,
-    /// The labels that distinguish the processes.
+    /// The names of the labels, such as `pod`, that distinguish this process from its peers.
     pub process_labels: Vec<String>,
     /// The function in which the process spends more CPU time than its peers do.
     pub function: String,
@@ -112,7 +112,8 @@ fn find_episodes(group: &ServiceProcesses, factor: f64) -> Vec<(&ServiceProcesse
     let mut high: BTreeMap<usize, Vec<TimeSpan>> = BTreeMap::new();
     for mut cell in cells.into_values().filter(|cell| cell.len() > PEERS_MIN) {
         cell.sort_by(|left, right| left.0.total_cmp(&right.0));
-        // Take the lower median, so that an outlier at the end of the sorted list does not raise it.
+        // With an even number of processes, take the lower of the two middle values as the median. Otherwise, of two processes, the outlier
+        // itself would be the median.
         let median = cell[(cell.len() - 1) / 2].0;
         let least = (factor * median).max(EXTRA_MIN);
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
@@ -146,9 +147,8 @@ fn try_process(
     let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
     let judge = |periods: &[&CostColumn]| {
-        // To tell slower code from a change in the mix of requests, the statistical test normally learns from a history of earlier
-        // profiles. No earlier profiles are needed here, because the other processes receive the same mix of requests at the same time. So
-        // their costs serve as the whole history.
+        // The statistical test needs reference profiles, from which it learns the usual mix of requests. Normally those are earlier
+        // profiles. Here the other processes serve as the reference, because they receive the same mix of requests at the same time.
         let history = CostHistory::from_runs([vec![(&columns[0], 0)]]);
         let to_side = |side: usize| {
             let part = &sides[side];

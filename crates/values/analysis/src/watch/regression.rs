@@ -1,5 +1,5 @@
-//! A regression and its *course* over time: in which environments and until when it is visible, and what it costs on
-//! average.
+//! Describes a regression, and tracks in which environments it is visible, until when, and what it costs on average. The code calls this
+//! record for one environment the regression's *course*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -67,7 +67,7 @@ pub struct RegressionOnset {
 pub struct Regression {
     /// The function that is reported as the cause. Empty if all code became more expensive by about the same factor.
     pub function: String,
-    /// Further functions that cost more.
+    /// The other functions whose cost also grew, apart from `function`.
     pub others: Vec<String>,
     /// The versions before and after the start of the regression.
     pub versions: [String; 2],
@@ -88,7 +88,8 @@ pub struct Regression {
 pub struct RegressionInEnvironment {
     /// The labels that all processes of the environment share.
     pub labels: Labels,
-    /// The end of the last profiles that show the regression, or `None` if no profiles of this environment do.
+    /// When the regression was last seen in this environment: the end of the last profiles that show it, in Unix milliseconds. `None` if it
+    /// was never seen there.
     pub seen_ms: Option<i64>,
     /// Whether the regression is still present.
     pub is_open: bool,

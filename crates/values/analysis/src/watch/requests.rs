@@ -96,9 +96,9 @@ impl Requests {
         // reported growth must clearly exceed that variation.
         let moves = history.windows(3).map(|means| (means[2].0 / means[2].1 / means[0].0 * means[0].1).ln().abs());
         let least = (STANDARD_ERRORS_MIN * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
-        // Fewer requests raise the cost per request without any regression, because fixed costs are spread over fewer requests, or because
-        // counts are missing. So compute the expected cost from the baseline's request rate if that is higher than the current rate. After
-        // a clear drop in requests, report nothing.
+        // The cost per request can rise without a regression when requests fall: fixed costs are spread over fewer requests, or some
+        // requests were not counted. Two guards prevent a false alarm. The threshold uses the higher of the baseline's and the current
+        // request rate. And nothing is reported if the request rate fell by more than `GROWTH_MIN`.
         let usual = before.0 / before.1;
         let exceeds = |slice: &&Slice| {
             self.mean_in(slice.span).is_some_and(|mean| mean.0 >= (1.0 + least) * usual * mean.1.max(before.1))

@@ -29,7 +29,8 @@ const ENVIRONMENTS_MAX: usize = 32;
 /// [`BASELINE_MAX_MS`].
 const BASELINE_SAMPLES: f64 = 20_000.0;
 const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
-/// A release does not pass if the noise could hide a regression of more than this fraction of the service's cost.
+/// A release cannot pass the regression check if its profiles are too noisy. The check must be able to detect a regression of this fraction
+/// of the service's cost.
 const UNSEEN_MAX: f64 = 0.25;
 
 /// The result of checking a release in one environment.
@@ -58,8 +59,9 @@ pub struct Rollout {
     pub compared: Option<(String, [ProfileSelection; 2])>,
     /// The result of the check.
     pub outcome: RolloutOutcome,
-    /// A one-sentence warning that the code for one kind of request became more expensive in total. The cause may be more requests or
-    /// slower code. Empty if nothing like that was found, or if request counts are available to decide between the two.
+    /// A one-sentence warning for a growth that is inconclusive: all the code that serves one kind of request costs more after the release.
+    /// That code may be slower, or it may only receive more requests. Empty if no such growth was found, or if request counts are available
+    /// to tell the two causes apart.
     pub doubt: String,
 }
 
@@ -80,7 +82,8 @@ pub struct RegressionSearch {
     /// Both input and output. Before the search, it holds the regressions that are already known. The search appends new ones, and records
     /// for every regression how it has developed in each environment.
     pub regressions: Vec<Regression>,
-    /// The result for each release in `due` that has profiles.
+    /// The output of the search: the result of the regression check for each release in the field `due`. Releases without profiles are left
+    /// out.
     pub rollouts: Vec<Rollout>,
 }
 
@@ -114,7 +117,8 @@ struct Scan<'a> {
     search: &'a mut RegressionSearch,
     timeline: &'a Timeline<'a>,
     requests: Requests,
-    /// How each regression has developed in this environment, in the order of [`RegressionSearch::regressions`].
+    /// For each entry of [`RegressionSearch::regressions`], at the same index: until when it was visible in this environment, and what it
+    /// cost here.
     courses: Vec<Option<RegressionInEnvironment>>,
     /// The start times of known regressions. The baseline of a comparison never extends across one of these times, because it would mix
     /// costs from before and after.
@@ -188,8 +192,8 @@ impl<'a> Scan<'a> {
         let contrast = timeline.prepare(sides, timeline.history(until_ms, &self.cuts_ms), occasion);
         let judged = contrast.judge().map_err(|own| obstacle.unwrap_or(own))?;
         let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, sides));
-        // If no single function grew more than the others, all code may have become slower. To detect that, compare with old processes that
-        // are still running, or use request counts.
+        // No single function stood out, but all code may have become slower by the same factor. To detect that, compare the total cost with
+        // that of old processes that are still running, or check the cost per request.
         if found.is_none() && !is_early {
             let growth = is_beside.then(|| beside::compare_processes([&old.fleet, &new.fleet], since_ms, span));
             let of_all = |growth| {
@@ -201,7 +205,8 @@ impl<'a> Scan<'a> {
             };
             found = growth.flatten().map(of_all).or_else(|| self.compare_requests(sides, RegressionCause::Release));
         }
-        // If this release's regression was detected from request counts, and those counts are now unavailable, the release still fails.
+        // An earlier search may have found from request counts that this release is slower. If those counts are now unavailable, this
+        // search cannot confirm it, so keep the earlier verdict and fail the release.
         let is_counted = |known: &Regression| {
             (known.onset.cause, &known.versions[1]) == (RegressionCause::Release, &new.version)
                 && known.onset.per_request.contains_key(&timeline.name)
@@ -249,8 +254,9 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// Returns the time slices that serve as the baseline of a comparison. They are the last hour before `until_ms` in the given stage.
-    /// More time is used if that hour has few samples. If the stage is short, slices of earlier versions are added.
+    /// Returns the time slices that serve as the baseline of a comparison. They cover the last hour before `until_ms` within `stage`, the
+    /// period in which one version ran. More time is used if that hour has few samples. If that version ran only briefly, slices of earlier
+    /// versions are added.
     fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
         let cut_ms = self
             .cuts_ms
@@ -303,8 +309,8 @@ impl<'a> Scan<'a> {
         (part >= 0.5).then_some(found)
     }
 
-    /// Searches for sudden increases in cost that did not come with a release. It tries each time slice of the stage as the start of the
-    /// increase.
+    /// Searches the period in which one version ran (`stage`) for sudden increases in cost that did not come with a release. It tries each
+    /// time slice of that period as the start of an increase.
     fn find_steps(&mut self, stage: usize) {
         let timeline = self.timeline;
         let slices = self.timeline.slices_of_stage(stage);
@@ -327,9 +333,9 @@ impl<'a> Scan<'a> {
                 }
                 continue;
             };
-            // Check that slower code caused the growth, and not a change in traffic. The test learns from its history which functions rise
-            // and fall together, because they serve the same requests. So repeat the test with a history that includes the profiles after
-            // the change. Slower code is then still reported, but a change in traffic is not.
+            // Rule out that the mix of requests changed, rather than the speed of the code. The test learns from its history which
+            // functions serve the same requests, because their costs rise and fall together. Repeat it with a history that includes the
+            // profiles after the change, so that it knows the new mix too. Only slower code is then still reported.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms =
                 (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + REGRESSION_HISTORY_MS / 2);

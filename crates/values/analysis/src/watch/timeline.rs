@@ -19,12 +19,12 @@ pub(super) const SIDE_MS: i64 = HOUR_MS;
 /// about this many earlier slices to learn how much costs normally vary. For long time ranges, the slices are made longer, so that there
 /// are at most about four times this many.
 const SLICES: usize = 48;
-/// Maximum number of stages in a timeline. Older stages are not read, which limits the memory use.
+/// Maximum number of stages (periods in which one version ran) in a timeline. Older stages are not read, which limits the memory use.
 const STAGES_MAX: usize = 200;
 /// Maximum number of processes whose stacks are read individually, for each of the two periods that are compared.
 const PROCESSES_MAX: usize = 4;
-/// Estimates the noise that one process start adds to a comparison. A process behaves differently while it warms up, which distorts the
-/// costs of its functions. Each start is assumed to distort as many samples as one process produces in this many milliseconds.
+/// How much noise the start of one process adds to a comparison, expressed as running time. While a process warms up, the costs of its
+/// functions are untypical. The comparison assumes that this affects about three minutes' worth of the process's samples.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
 /// A period in which one version of a service ran, until another version started. If the version is deployed again later, that is a new
@@ -75,8 +75,8 @@ impl Stage {
 
     /// Divides the time in which this version ran, after its warm-up, into slices of about `slice_ms`.
     ///
-    /// The first hour gets at least [`PERIOD_COUNT`] slices, because the statistical test needs that many. One slice is enough for a
-    /// version that was soon replaced, because it is tested together with its successor.
+    /// The first hour gets at least [`PERIOD_COUNT`] slices, because the regression test needs that many. This minimum does not apply to a
+    /// version that was replaced less than half an hour after its warm-up. Such a version is tested together with the next one.
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
@@ -119,15 +119,18 @@ pub(super) struct Timeline<'a> {
     pub(super) name: String,
     pub(super) fleet: ServiceProcesses,
     pub(super) stages: Vec<Stage>,
-    /// The time slices, sorted by stage and then by time. Slices without samples are left out.
+    /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
     pub(super) call_paths: CallPaths,
     stacks: StackReader<'a>,
 }
 
 impl<'a> Timeline<'a> {
-    /// Reads the stacks of these processes for each time slice. Returns `None` if they have no profiles. The call paths to track are chosen
-    /// from two trees: one for the whole time, and one for the newest hours.
+    /// Builds the timeline of the processes in `fleet` by reading their stacks for each time slice. Returns `None` if they have no
+    /// profiles.
+    ///
+    /// All slices count their samples on the same call paths. Those paths are chosen from the stacks of the whole time range, and from
+    /// those of the newest version's last three hours.
     pub(super) fn read(
         subject: MeasuredResource,
         name: String,
@@ -164,7 +167,8 @@ impl<'a> Timeline<'a> {
         self.slices.iter().filter(|slice| slice.stage == stage).collect()
     }
 
-    /// Returns a selection of the profiles in `slices`, restricted to the stage with the index `stage`.
+    /// Selects the profiles of one version within the time that its entries in `slices` cover. `stage` is the index in `stages` of the
+    /// period in which that version ran.
     pub(super) fn part(&self, stage: usize, slices: &[&Slice]) -> ProfileSelection {
         let own: Vec<&Slice> = slices.iter().copied().filter(|slice| slice.stage == stage).collect();
         self.stages[stage].fleet.select_profiles_in(span_of(&own))
@@ -205,8 +209,8 @@ impl<'a> Timeline<'a> {
 
     /// Collects the first day's time slices, from which the test for slow growth learns how much costs normally vary.
     ///
-    /// Slices are compared only within blocks of six hours. Over a longer time, the test would attribute a function's slow growth to rising
-    /// traffic for one kind of request, and would miss it.
+    /// The day is split into four periods of six hours, and slices are compared only within a period. Over a longer time, the slow growth
+    /// would show in these slices too. The test would learn it as a normal change in traffic, and would not report it.
     pub(super) fn history_for_drift(&self) -> CostHistory<'_> {
         let from_ms = self.slices.first().map_or(0, |slice| slice.span.from_ms);
         self.history(from_ms + 24 * HOUR_MS, &[6, 12, 18].map(|hours| from_ms + hours * HOUR_MS))
@@ -234,8 +238,8 @@ impl<'a> Timeline<'a> {
             let own = fleet.average_resource_usage_in(*span);
             usage.per_process += own.per_process / slices.len() as f64;
             usage.processes += own.processes / slices.len() as f64;
-            // Count the processes that started while their version was already running, because their warm-up adds noise. Skip those that
-            // start right after a pause: a periodic job warms up in the same way each time.
+            // Count the processes that started in this slice, because their warm-up adds noise. Leave out those that started when no other
+            // process of the version was running. That is how each run of a periodic job starts, and all its runs warm up alike.
             let is_late = |at_ms: &i64| span.contains(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
             starts += fleet.processes.iter().map(|process| process.span().from_ms).filter(is_late).count();
         }

@@ -11,7 +11,8 @@ use crate::judge::noise::quantile;
 /// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const POINTS_MIN: usize = 7;
-/// Each uptime is divided into this many equal parts. The floor is computed for each part.
+/// Each uptime (period between restarts) is divided into this many equal parts. Growth is measured by comparing the lower quartile of the
+/// usage from part to part.
 const PARTS: usize = 6;
 /// A drop in usage counts as a restart if it exceeds all three of these thresholds:
 ///
@@ -90,18 +91,19 @@ impl Uptime {
         !self.floors.is_empty()
     }
 
-    /// Returns how much the floor rose from part `from` of the uptime to part `to`.
+    /// Returns how much the floor of the usage (its lower quartile) rose between two of the equal parts of this uptime. `from` and `to` are
+    /// indexes into `floors`.
     fn rise_between(&self, from: usize, to: usize) -> f64 {
         self.floors.get(to).map_or(0.0, |floor| floor - self.floors[from])
     }
 
-    /// Returns how much the floor rose over the whole uptime.
+    /// Returns how much the floor of the usage (its lower quartile) rose over this whole period between restarts.
     pub(super) fn rise(&self) -> f64 {
         self.rise_between(0, PARTS - 1) * self.stretch
     }
 
-    /// Whether the floor rises like a leak. It must rise by at least `least` in total, and never clearly fall. It must also rise in most
-    /// parts of the uptime, including the last.
+    /// Whether the floor of the usage (its lower quartile) rises as it would with a leak. It must rise by at least `least` in total, and
+    /// never clearly fall. It must also rise in most parts of this period between restarts, including the last.
     pub(super) fn keeps_rising(&self, least: f64) -> bool {
         let usual = self.rise() / PARTS as f64;
         let steps = || (1..PARTS).map(|to| self.rise_between(to - 1, to));
@@ -111,13 +113,15 @@ impl Uptime {
             && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
     }
 
-    /// Whether the floor rose noticeably in the second half of the uptime. The threshold is low, because a leak may pause at night.
+    /// Whether the floor of the usage (its lower quartile) rose noticeably in the second half of this period between restarts. A tenth of
+    /// the whole rise is enough, because a leak may pause at night. The late rise must also reach a quarter of `least`.
     pub(super) fn has_risen_lately(&self, least: f64) -> bool {
         self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
     }
 
-    /// Returns the actual rise in usage during the last third of the uptime, and the rise that a filling cache would show there. The second
-    /// value is the rise in the first third, reduced by an exponential decay.
+    /// Returns two values that distinguish a leak from a filling cache. The first is how much the usage actually rose near the end of this
+    /// period between restarts. The second is how much a cache would have risen there: the rise near the start, reduced by an exponential
+    /// decay.
     pub(super) fn late_rises(&self) -> [f64; 2] {
         let decay = (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp();
         [self.rise_between(PARTS - 3, PARTS - 1), self.rise_between(0, 2) * decay]

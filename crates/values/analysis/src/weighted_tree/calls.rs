@@ -69,8 +69,8 @@ impl WeightedTree {
     }
 }
 
-/// A position in the traversal of callers or callees. It identifies some stacks, and the frame in those stacks that the traversal has
-/// reached.
+/// A cursor for walking the call tree from the requested function towards its callers or callees. It holds the node that the walk has
+/// reached, and the node whose costs count for it.
 #[derive(Clone, Copy, Debug)]
 struct Path {
     /// The tree node of the frame that the traversal has reached.
@@ -126,8 +126,8 @@ struct Frames<'a> {
     tree: &'a WeightedTree,
     names: Vec<&'a str>,
     parents: Vec<u32>,
-    /// The self cost and total cost of each node. A node's total leaves out the stacks that call the requested function again below that
-    /// node. A stack that calls the function several times then counts only once, for its innermost call.
+    /// The self cost and total cost of each node. In a stack such as `f → g → f`, where `f` is the requested function, the cost must not
+    /// count twice. So a node's total leaves out the stacks that call the requested function again below that node.
     costs: Vec<ExactCosts>,
 }
 
@@ -253,8 +253,8 @@ fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &AggregatedPro
     let to_amount =
         |cost: ExactCost| SampleCost { sum: cost.sum, value: tree.to_value(cost.units) }.with_share_of(total);
     let mut rows = Vec::new();
-    // Each entry is a row index and a flag. An entry with the flag set is popped after that row's children, and adds one row with the sum
-    // of the omitted children.
+    // A stack of `(row index, other)` for a depth-first walk. With `other` false, the entry outputs the row itself. With `other` true, it
+    // follows the row's listed children, and outputs one extra row with the sum of the children that were left out.
     let mut todo = vec![(0, false)];
     while let Some((at, other)) = todo.pop() {
         let row = &listed[at];

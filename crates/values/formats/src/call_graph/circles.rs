@@ -35,9 +35,10 @@ impl CallGraph {
         closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         closing.truncate(CIRCLES_MAX);
         let ranks = self.rank(&order, &closing, &incoming);
-        // Unroll the deepest cycles first. To unroll a cycle, its functions are copied, and the copies take over some calls of the
-        // originals. They may take only calls to functions that come later in `ranks` than the function that closes the cycle. The deepest
-        // cycle has the fewest such calls, so it chooses first.
+        // Unroll the deepest cycles first, which are those whose closing call comes from the function with the highest rank.
+        //
+        // Unrolling copies the cycle's functions, and moves some of their outgoing calls to the copies. Only calls to functions of a still
+        // higher rank may move. The deepest cycle has the fewest such calls available, so it must get them before another cycle takes them.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
         let mut originals = Vec::from_iter(0..order.len());
         let mut added = Vec::new();

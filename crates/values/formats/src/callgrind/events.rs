@@ -1,4 +1,5 @@
-//! Chooses the profile type of each event of a callgrind file. The format has no units, so they are taken from the names that writers use.
+//! Chooses the profile type for each event (measured quantity) of a callgrind file. The format has no field for units, so they are inferred
+//! from the event names that profilers write, such as `Time_(10ns)`.
 
 use flamelake_pprof::ProfileHeader;
 
@@ -52,7 +53,7 @@ const HEAP: [(&str, &str, &str); 6] = [
     ("totFdBk", "freed_objects", "count"),
 ];
 
-/// Chooses the profile type and the unit conversion for each event.
+/// Chooses the profile type and the unit conversion for each callgrind event (a measured quantity, such as time).
 pub(super) fn measures(
     events: &[Event],
     creator: &str,
@@ -64,7 +65,7 @@ pub(super) fn measures(
         let stem_lower = stem.to_ascii_lowercase();
         let is_xdebug = creator.contains("xdebug");
         let ns = [unit, stem, split_unit(&event.description).1, &event.description].into_iter().find_map(nanoseconds);
-        // Xdebug 2 and yappi write microseconds without saying so.
+        // Xdebug 2 and the Python profiler yappi measure time in microseconds, but their event names do not state the unit.
         let is_us = (is_xdebug && stem_lower == "time") || (creator.contains("yappi") && stem_lower == "ticks");
         let readable = COUNTERS.iter().find(|(short, _)| *short == stem).map_or(stem, |(_, long)| long);
         let other = |name, kind: &str, unit: &str, factor| {
@@ -80,8 +81,8 @@ pub(super) fn measures(
                 .1
                 .filter(|stated| stated.scaled.is_some() && !names_clock)
                 .unwrap_or(kind);
-            // Use a separate profile type if an earlier event of the file already uses this one, so that the two are not added up. Do the
-            // same for the time in system calls, because it is only a part of the total time.
+            // Store this event under a profile type of its own in two cases. If an earlier event of the file already has the type `kind`,
+            // the two would be added up. And time in system calls is only a part of the total time, so it must not be stored as that total.
             if stem.starts_with("sys") || measures.iter().any(|earlier| earlier.name == kind.name) {
                 other("callgrind", readable, "nanoseconds", factor)
             } else {

@@ -14,7 +14,8 @@ use crate::{DecodeLimits, FormatError};
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
 
-/// Maximum number of events. Valgrind writes 25 with all its options.
+/// Maximum number of events (measured quantities, such as instructions or cache misses) in one file. Valgrind writes 25 when all its
+/// options are enabled.
 const EVENTS_MAX: usize = 64;
 /// Estimated size of one name, function or call in the resulting profile, in bytes. Parsing fails once the number of these entries times
 /// this size exceeds the profile size limit.
@@ -239,7 +240,8 @@ impl<'a> Parser<'a> {
 
     /// Parses a name in the form `name`, `(7) name` or `(7)`, and returns its string index.
     fn name(&mut self, names: Names, value: &'a str) -> Result<usize, String> {
-        // Valgrind writes `fib'2` for the deeper calls of a recursion, and `fib'main` with `--separate-callers`.
+        // Strip the suffix that Valgrind appends to a function name after an apostrophe. It writes `fib'2` for recursive calls of `fib`,
+        // and, with `--separate-callers`, `fib'main` for calls from `main`.
         let is_valgrind = names == Names::Functions && self.costs.creator.contains("callgrind");
         let is_mark = |(at, _): &(usize, &str)| is_valgrind && !value[..*at].ends_with(['<', '&', ' ', '(']);
         let value = value.match_indices('\'').find(is_mark).map_or(value, |(at, _)| &value[..at]);
@@ -284,8 +286,10 @@ impl<'a> Parser<'a> {
         function
     }
 
-    /// Returns the summed costs. Some writers omit the file or object of a callee, so calls to an
-    /// undefined function are redirected to the first defined function with the same name.
+    /// Ends parsing and returns the summed costs.
+    ///
+    /// Some profilers omit the source file or binary of a callee, which then matches no function with an `fn=` record. Such a call is
+    /// redirected to the first function that has a record and the same name.
     fn finish(mut self) -> Costs<'a> {
         let functions = self.costs.functions.iter().enumerate().rev();
         let defined: Map<usize, usize> =

@@ -3,7 +3,7 @@
 //! Their nesting exceeds the JSON parser's recursion limit, so the tree is first rewritten as the `nodes` list of newer files. This takes
 //! one pass over the text, and leaves it to the parser to reject invalid JSON.
 
-/// The JSON object or array that an open bracket started.
+/// One level of JSON nesting: the kind of object or array that the scanner is currently inside.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Level {
     File,
@@ -21,11 +21,12 @@ struct Flattener {
     file: String,
     /// The JSON text of each node.
     nodes: Vec<String>,
-    /// The stack of open nodes. Text is appended to the last one.
+    /// The indexes of the nodes whose closing `}` has not been read yet, outermost first. Input text is copied to the last of them.
     open: Vec<usize>,
 }
 
-/// Rewrites the file with `nodes` in place of `head`. `None` if it has no `head`.
+/// Converts an old `.cpuprofile` to the current layout: the nested call tree under the JSON key `head` becomes a flat list under `nodes`.
+/// Returns `None` if the file has no `head` key.
 pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
     if memchr::memmem::find(text.as_bytes(), br#""head""#).is_none() {
         return Ok(None);
@@ -92,7 +93,8 @@ impl Flattener {
             }
             _ => {}
         }
-        // The output has `null` in place of each `children` array, so do not copy that array's commas and closing bracket.
+        // Copy the token to the output, unless it is a comma or the closing bracket of a `children` array. The output has `null` in place
+        // of that whole array.
         if !matches!(level, Some(Level::Children(_))) {
             self.text(token);
         }

@@ -216,7 +216,8 @@ impl<'a> Profile<'a> {
         let length: f64 = deltas.iter().map(|delta| delta.0).sum();
         file.start_time = file.start_time.or(Some(Number(0.0)));
         file.end_time = file.end_time.or(file.start_time.map(|start| Number(start.0 + length)));
-        // A full trace buffer drops its oldest events, and with them the nodes that later samples refer to.
+        // When Chrome's trace buffer is full, it drops the oldest events, including the call tree nodes that they define. Later samples may
+        // still refer to those nodes, so add an `(unknown)` node for each missing one.
         let mut known: HashSet<i64> = file.nodes.iter().map(|node| node.id.0).collect();
         let links = file.nodes.iter().flat_map(|node| node.parent.iter().chain(node.children.iter().flatten()));
         let used = links.map(|id| id.0).chain(samples.iter().map(|sample| sample.0));
