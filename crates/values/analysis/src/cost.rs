@@ -19,7 +19,8 @@ pub struct SampleCost {
 }
 
 impl SampleCost {
-    /// Creates the cost of samples whose profiles all have the weight `profile_weight`.
+    /// Creates a cost from `sum`, the sum of stored sample values. `profile_weight` is the factor that converts this sum to a rate or an
+    /// average, such as cores.
     pub fn from_sum_and_weight(sum: i64, profile_weight: f64) -> Self {
         Self { sum, value: sum as f64 * profile_weight }
     }
@@ -61,7 +62,8 @@ pub struct SelfAndTotalCost {
 }
 
 impl SelfAndTotalCost {
-    /// Creates the costs of a function in profiles that all have the weight `profile_weight`.
+    /// Creates a function's self and total cost from the sums of stored values in `point`. `profile_weight` is the factor that converts
+    /// these sums to a rate or an average, such as cores.
     pub fn from_function_point(point: &FunctionPoint, profile_weight: f64) -> Self {
         Self {
             own: SampleCost::from_sum_and_weight(point.self_value, profile_weight),

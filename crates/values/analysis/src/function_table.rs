@@ -34,7 +34,8 @@ pub struct Ranking<T> {
 }
 
 impl FunctionCostTable {
-    /// Adds the functions of some profiles, which all have the weight `profile_weight`.
+    /// Adds the self and total cost of each function in `function_sums` to the table. `profile_weight` is the factor that converts these
+    /// sums of stored values to a rate or an average, such as cores.
     pub fn add_function_sums(&mut self, function_sums: &SelfAndTotalByFunction, profile_weight: f64) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
             own: SampleCost::from_sum_and_weight(own, profile_weight),

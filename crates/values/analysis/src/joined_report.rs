@@ -170,8 +170,9 @@ fn join_groups(
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
     }
-    // If the query groups by a sample label, such as the endpoint, one profile can be in several groups. This shows as groups that together
-    // count more profiles than the total. Each group is then averaged over all profiles, so it counts as zero in a report that lacks it.
+    // Decide which profiles a group's average is taken over. Normally these are only the group's own profiles. But with a sample label,
+    // such as the endpoint, one profile can be in several groups. The groups' profile counts then add up to more than the total. In that
+    // case, average over all profiles, so that a profile without the group counts as zero.
     let shares_pushes = |piece: &&AggregatedProfileReport| {
         piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles
     };

@@ -19,7 +19,7 @@ struct LineCosts<'a> {
     inlined: BTreeMap<&'a str, SampleCost>,
 }
 
-/// The lines of one function, by file and line.
+/// The costs of one function's source lines, keyed by file name and line number.
 type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
 
 impl FunctionCostTable {

@@ -61,7 +61,7 @@ pub fn list_benchmarked_module_patterns(runs: &[BenchmarkRun]) -> BTreeSet<Strin
         let length = match parts[0] {
             host if HOSTS_WITH_OWNERS.contains(&host) => 3,
             host if host.contains('.') => 2,
-            // The standard library has no module path.
+            // The package has no host name, as in Go's standard library, so use its whole path.
             _ => parts.len(),
         };
         let module = parts[..length.min(parts.len())].join("/").replace('.', "[.]").replace('+', "[+]");

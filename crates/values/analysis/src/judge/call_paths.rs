@@ -20,8 +20,9 @@ use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 /// caller.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
-/// Up to this many samples per tree, the same minimum sample count decides in both trees whether a call path is kept. A minimum share would
-/// favour the smaller tree, in which a single sample can already reach it. That bias would look as if cost had moved between paths.
+/// While both trees have fewer samples than this, call paths are kept or dropped by their number of samples, not by their share of the
+/// tree. In a very small tree, even one sample is a large share, so shares would keep that tree's paths more often. This bias would look as
+/// if cost had moved between paths.
 const FEW_SAMPLES: f64 = 50_000.0;
 
 /// The result of mapping a node of an input tree onto [`CallPaths`], the call tree that the baseline and the candidate share.
@@ -135,8 +136,8 @@ impl CallPaths {
         Self::from_values(usual_sample, &paths, &stable_names, [&values[0], &values[1]])
     }
 
-    /// Like [`Self::new`], for two trees that share the nodes of `paths`. Each slice of `values` has one value per
-    /// node, beginning with the root.
+    /// Like [`Self::new`], but the two input trees have the same structure, `paths`, and differ only in `values`. Each slice of `values`
+    /// has one value per node, beginning with the root.
     ///
     /// `stable` holds the [`stable_name`] of each name in `paths`.
     pub(crate) fn from_values(usual_sample: f64, paths: &Tree, stable: &[Cow<'_, str>], values: [&[i64]; 2]) -> Self {
@@ -249,7 +250,8 @@ impl CallPaths {
     ) -> CostColumn {
         let mut costs = vec![0.0; self.count_nodes()];
         values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node as usize] += value));
-        // Stored values are integers, so their sums do not depend on the order. Dividing last keeps the result reproducible.
+        // Divide by `sample` only after summing. The stored values are integers, so their sums are exact in any order, which keeps the
+        // result reproducible.
         CostColumn::from_node_costs(costs.into_iter().map(|cost| cost / sample))
     }
 
@@ -387,8 +389,9 @@ fn estimate_sample(values: &[i64], usual: f64) -> f64 {
     let values = || values.iter().copied().filter(|value| *value > 0);
     let common = common_divisor(values()) as f64;
     let smallest = values().min().unwrap_or(1) as f64;
-    // `common`, the greatest common divisor of all values, is normally the value of one sample. With few stacks, it can be a multiple of
-    // that by chance. So cap it at ten times the usual value, because profilers sample at least ten times a second.
+    // `common`, the greatest common divisor of all values, is normally the value of one sample. With few stacks it can be too large: if
+    // each stack has two samples, it is twice that value. So cap it at ten times `usual`, for example at 100 ms, because profilers sample
+    // at least ten times a second.
     if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }
 

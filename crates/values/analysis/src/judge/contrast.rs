@@ -46,7 +46,7 @@ pub(crate) const PERIOD_COUNT: usize = 3;
 /// A function's growth is measured against reference code that is presumed unchanged. If a single function has at least this fraction of
 /// the cost of that code, the measurement is doubtful. That reference function may simply have become faster.
 pub(crate) const DOMINANT_SHARE: f64 = 0.7;
-/// At most this many functions are tested.
+/// At most this many functions are tested for a regression. The costliest in the candidate are chosen.
 const FUNCTIONS_MAX: usize = 2000;
 /// Thresholds for mentioning a request handler whose code all grew evenly, which can mean either more requests or slower code. The
 /// handler's cost must have grown by the factor `DOUBT_FACTOR`. Its additional cost must also be at least the fraction `DOUBT_SHARE` of the
@@ -69,8 +69,8 @@ pub(crate) enum ContrastPurpose {
     Drift,
     /// One process is compared with its peers.
     Outlier,
-    /// A user has requested the comparison. Its verdict comes from separate t-tests. This module's test finds the largest regression
-    /// beforehand, so that the regressed function does not distort the estimate of the traffic.
+    /// A comparison that a user has requested. Its verdict comes from separate t-tests, which need an estimate of the change in traffic.
+    /// This module only finds the most regressed function first, so that it does not distort that estimate.
     Comparison { same_load: bool },
 }
 
@@ -87,8 +87,8 @@ struct Bar {
 
 const EARLY: Bar = Bar { of_total: 0.06, of_function: 0.5, errors: STANDARD_ERRORS_MIN };
 const RELEASE: Bar = Bar { of_total: 0.0, of_function: 0.15, errors: STANDARD_ERRORS_MIN };
-/// The lowest thresholds at which the background check for findings reports anything. A comparison that a user requests can mention a
-/// growth that passes them as a suspected regression.
+/// The lowest thresholds that the server's background check for regressions uses. They also apply to comparisons that users request: a
+/// growth that passes them can be mentioned there as a suspected regression.
 const LOWEST: Bar = Bar { errors: STANDARD_ERRORS_MIN - 1.0, ..RELEASE };
 
 impl ContrastPurpose {
@@ -123,7 +123,7 @@ pub(crate) struct DetectedRegression {
     pub(crate) basis: String,
 }
 
-/// The baseline or the candidate.
+/// One of the two sets of profiles that are compared: the baseline or the candidate.
 pub(crate) struct ContrastSide<'a> {
     pub(crate) column: CostColumn,
     pub(crate) usage: FleetResourceUsage,
@@ -163,7 +163,7 @@ pub(crate) struct Contrast<'a> {
     history: CostHistory<'a>,
     pub(crate) kinds: Vec<WorkKind>,
     pub(crate) handlers: Handlers,
-    /// The request handlers whose cost grew evenly in all their code, each as its node and its growth.
+    /// The request handlers in which all code grew by a similar factor. Each entry is the handler's node in the call tree and its growth.
     grown: Vec<(usize, CostGrowth)>,
     replaced: Replacements,
     moved: MovedCost<'a>,
@@ -203,8 +203,9 @@ impl<'a> Contrast<'a> {
         Self { call_paths, sides, periods, history, kinds, handlers, grown, replaced, moved, occasion, subject }
     }
 
-    /// Returns the minimum number of additional samples for a function's growth to be reported. It is the strictest of `bar.of_total` and
-    /// the minimum share and rate for the measured resource.
+    /// Returns how many additional samples a function needs for its growth to be reported. It is the highest of three thresholds. Two are
+    /// shares of the total cost: `bar.of_total`, and a fixed share such as 0.75 % for CPU time. The third is a fixed rate, such as 0.005
+    /// cores.
     fn count_least(&self, bar: Bar) -> f64 {
         let candidate = &self.sides[1];
         let share_of_rate_min = self.subject.rate_min() / candidate.usage.total_of_all_processes();
@@ -335,8 +336,8 @@ impl<'a> Contrast<'a> {
         format!("{measured}{estimated} That leaves +{} per pod, with {pods}.", format(after - expected))
     }
 
-    /// Returns the name and the growth, in samples, of a request handler that either got more requests or became slower. That is a handler
-    /// whose code all grew evenly. If there are several, the one with the largest additional cost is returned.
+    /// Finds a request handler whose growth is ambiguous. All its code grew evenly, so it either got more requests or became slower.
+    /// Returns its name and its growth in samples. If there are several, the one with the largest additional cost is returned.
     pub(crate) fn find_doubt(&self) -> Option<(&'a str, CostGrowth)> {
         let least = DOUBT_SHARE * self.sides[1].column.total();
         let background = self.call_paths.list_background();
@@ -358,8 +359,8 @@ impl<'a> Contrast<'a> {
             let expectation = self.expect(function);
             let cost = after.cost_of_paths(&expectation.judged);
             let rise = || STANDARD_ERRORS_MIN * self.estimate_variance(&expectation, cost, 0.0).sqrt();
-            // Convert `rise` to a fraction of the old cost, so that it can be compared with the threshold `bar.of_function`. `rise` itself
-            // is relative to the mean of the old and the new cost: a doubled cost has a `rise` of 2/3, which becomes 1.
+            // `rise` is a growth relative to the mean of the old and the new cost, but the threshold `bar.of_function` is relative to the
+            // old cost. Convert it: for example, a doubled cost has a `rise` of 2/3, which is converted to 1 (+100 %).
             let part = |rise: f64| (rise / (1.0 - rise / 2.0).max(0.1)).max(bar.of_function);
             (least..=after.total() / 2.0).contains(&cost).then(|| (cost * part(rise())).max(least) / after.total())
         };
@@ -424,9 +425,9 @@ impl<'a> Contrast<'a> {
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
             SuspectFunction { function, growth: CostGrowth { actual: whole, expected: (whole - excess).max(0.0) } };
-        // In a release, require one standard error less of a function that has few samples but grew very much (by the size thresholds in
-        // `EARLY`). This rarely causes a false alarm, for two reasons. Very few functions grow that much. And with few samples, most noise
-        // is sampling noise, which has fewer extreme values than noise from traffic.
+        // For a release, lower the significance threshold by one standard error if the function has few samples but grew very much. "Very
+        // much" means that it passes the size thresholds in `EARLY`. This rarely causes a false alarm, because very few functions grow that
+        // much. Also, the noise of few samples is mostly sampling noise, which has fewer extreme values than noise from traffic.
         let is_large = matches!(self.occasion, ContrastPurpose::Release { is_early: false, .. })
             && actual < 4.0 * SAMPLES_MIN
             && excess >= (EARLY.of_total * after.total()).max(EARLY.of_function * expected);
@@ -442,9 +443,9 @@ impl<'a> Contrast<'a> {
             Variance::from_processes(&self.sides.each_ref().map(rises)).value - self.sides[1].usage.processes / actual
         };
         let shows = |column: &&CostColumn| {
-            // Check whether the growth also shows in `column`, which is one period or one process. For a new function, a single sample
-            // would be enough, because its expected cost is zero. So the function's share of `column` must also be at least a tenth of its
-            // share of the whole candidate.
+            // Check whether the growth also shows in `column`, which holds the samples of one period or one process. A new function has an
+            // expected cost of zero, so a single sample would already pass the first condition. Therefore its share of `column` must also
+            // be at least a tenth of its share of the whole candidate.
             let own = growth_in(column);
             own.rise() >= SHOWN_FRACTION_MIN * growth.rise()
                 && own.actual / column.total() * 10.0 >= actual / after.total()
@@ -531,8 +532,9 @@ impl<'a> Contrast<'a> {
         let [before, after] = self.columns();
         let paths = controls.paths();
         let per_sample = |side: usize| self.sides[side].usage.per_process / self.sides[side].column.total();
-        // `load` is the factor by which the load per process changed, assuming that the reference code is unchanged and `function` became
-        // slower. If `function` is unchanged and the reference code became faster, that factor is `load * factor`.
+        // `function` grew by `factor` relative to the code that it is compared with, which has two explanations. Either `function` became
+        // slower, and the load per process changed by the factor `load`. Or the other code became faster, and the load changed by `load *
+        // factor`.
         let load = controls.growth(after, 0.5) * per_sample(1) / per_sample(0);
         let is_dominant = |other: &Function| {
             let shared = |paths: &[_]| before.cost_of_paths(&intersect(&other.paths, paths));

@@ -11,13 +11,12 @@ use super::growth::CostGrowth;
 use super::kinds::{CostHistory, WorkKind};
 use super::noise::{MEDIAN_SQUARE, ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, quantile};
 
-/// Cheap call paths are combined into groups (bundles) of this many samples. In a large profile the groups are larger, so that one kind of
-/// request has at most about [`BUNDLES_MAX`] of them.
+/// To estimate the traffic, call paths are combined into groups (*bundles*) that usually have this many samples. A small profile gets
+/// smaller groups. A large profile gets larger ones, so that one kind of request has at most about [`BUNDLES_MAX`] groups.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
-/// Target for the minimum number of samples in each group of call paths. It applies to the baseline or the candidate, whichever is the
-/// smaller profile. Smaller groups would often have no samples by chance and be dropped, so that the remaining groups would overstate the
-/// traffic.
+/// Each group of call paths should have at least this many samples in the smaller of the two profiles (baseline and candidate). A smaller
+/// group would often have no samples in the candidate by chance, and be dropped. The remaining groups would then overstate the traffic.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
 /// Keeps a very small profile from being cut into too few groups of call paths. If groups of [`SHORT_SIDE_SAMPLES`] samples would give
 /// fewer groups than this, they are made smaller.
@@ -100,9 +99,9 @@ impl Controls {
         self.bundles.len()
     }
 
-    /// Drops the groups of call paths whose code has probably changed. This is done only if there are too few groups for a reliable median.
-    /// The kept groups are those whose growth factors are closest to each other and to `unchanged`. `unchanged` is the growth factor that
-    /// unchanged code would have under a constant load.
+    /// Drops the groups of call paths whose code has probably changed, because they would distort the estimate of the traffic. With many
+    /// groups this does nothing, because their median already ignores outliers. The groups that are kept grew by about the same factor,
+    /// preferably one near `unchanged`. That is the factor by which unchanged code would grow under a constant load.
     pub(crate) fn keep_agreeing(&mut self, after: &CostColumn, unchanged: f64) {
         if self.count() >= ROBUST_COUNT_MIN {
             return;
@@ -113,9 +112,9 @@ impl Controls {
         let best = |score: &dyn Fn(f64) -> f64| {
             self.bundles.iter().map(growth).max_by(|left, right| score(*left).total_cmp(&score(*right))).unwrap_or(1.0)
         };
-        // Choose the growth factor that most groups of call paths agree with. The factor for a constant load, `unchanged`, gets
-        // `vote_of_load` extra votes. It gets more if most groups became cheaper, because their code was probably optimised. Otherwise the
-        // load would have fallen while the other groups became slower by exactly as much, which is unlikely.
+        // Each group of call paths votes for growth factors near its own. The factor that a constant load would give, `unchanged`, gets
+        // `vote_of_load` extra votes. That bonus is larger if most groups became cheaper, because the likely explanation is that their code
+        // was optimised. The alternative is unlikely: that the load fell, and the remaining groups became slower by just enough to hide it.
         let vote_of_load = if best(&support) < (1.0 - RATIO_TOLERANCE) * unchanged { 1.5 } else { 0.5 };
         let chosen = best(&|own| support(own) + vote_of_load * agree(own, unchanged));
         self.bundles.retain(|bundle| agree(chosen, growth(bundle)) >= 0.5);
@@ -175,7 +174,7 @@ pub(crate) struct ExpectedCost {
 #[derive(Debug)]
 pub(crate) struct KindPart {
     paths: Vec<Range<usize>>,
-    /// The samples of `paths` in the baseline.
+    /// The number of samples that the function has in this kind of request in the baseline.
     pub(crate) cost: f64,
     /// The other call paths of the same kind of request. They are presumed unchanged, so their growth shows the change in traffic.
     pub(crate) controls: Controls,
@@ -218,7 +217,8 @@ impl ExpectedCost {
         Self { judged: intersect(paths, &complement(&join_ranges(unjudged), nodes)), parts }
     }
 
-    /// Returns how many samples the call paths in `judged` would have in `column` if their code were unchanged.
+    /// Returns how many samples the function would have in `column` if its code were unchanged. Only the call paths that have a prediction
+    /// (`judged`) are counted.
     fn cost_in(&self, column: &CostColumn) -> f64 {
         self.parts.iter().map(|part| part.cost * part.controls.estimate(column).0).sum()
     }
@@ -253,9 +253,9 @@ impl ExpectedCost {
         let cost: f64 = self.parts.iter().map(|part| part.cost).sum();
         let mut reference = vec![0.0; history.columns.len()];
         for KindPart { cost: own, controls, .. } in &self.parts {
-            // `reference` holds, for each earlier time slice, the samples of the unchanged code that the function is compared with. Each
-            // kind of request is weighted by its share of the function's cost. The weights preserve the real number of samples in the
-            // baseline, because sampling noise is derived from that number.
+            // Build `reference`: for each earlier time slice, the samples of the unchanged code that the function is compared with. If 80 %
+            // of the function's cost is in one kind of request, that kind's code makes up 80 % of the reference. `whole` scales the result
+            // to the real number of samples, because the sampling noise is later computed from it.
             let weight = own / cost * whole / controls.cost();
             reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
         }
@@ -267,7 +267,8 @@ impl ExpectedCost {
         history.scatter(&history.series(&self.judged), &reference).cautious_variance()
     }
 
-    /// Returns the largest part of the function's cost in the baseline, where each part belongs to one kind of request, such as one route.
+    /// Returns the part of the function's cost that belongs to its main kind of request, such as one route. The main kind is the one in
+    /// which the function cost the most in the baseline.
     pub(crate) fn main_part(&self) -> Option<&KindPart> {
         self.parts.iter().max_by(|left, right| left.cost.total_cmp(&right.cost))
     }

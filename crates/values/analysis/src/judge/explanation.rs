@@ -16,9 +16,10 @@ pub struct CostGrowthExplanation {
     /// The activity of the language runtime that accounts for most of the function's additional cost, such as garbage collection. Not set
     /// if there is no such activity.
     pub cause: Option<LanguageRuntimeActivity>,
-    /// A new callee that has much of the additional cost. It can be empty.
+    /// A function that the blamed function now calls but did not call before, and that has much of the additional cost. Empty if there is
+    /// no such callee.
     pub calls: String,
-    /// The callee that the new one has replaced. It can be empty.
+    /// The former callee that the new callee in `calls` has replaced. Empty if there is no such callee.
     pub in_place_of: String,
     /// The library or runtime function that the grown function calls, and that has most of the additional cost. It can
     /// be empty.
@@ -64,8 +65,8 @@ impl CostGrowthExplanation {
         self.place = Some(place);
     }
 
-    /// Returns a clause to append to a sentence about `function`. It can be empty. `quote` escapes names for the output
-    /// format.
+    /// Returns this explanation as a clause, such as `; the cause is …`, to append to a sentence about the growth of `function`. It is
+    /// empty if there is nothing to explain. `quote` escapes names for the output format.
     pub(crate) fn describe(&self, function: &str, quote: impl Fn(&str) -> String) -> String {
         if function == COLLECTOR {
             return match &*self.spent_in {

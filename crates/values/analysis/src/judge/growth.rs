@@ -57,7 +57,8 @@ impl CostGrowth {
         Self { actual: self.actual + other.actual, expected: self.expected + other.expected }
     }
 
-    /// States the growth of a function, as the rest of a sentence that begins with its name. `amount` is the additional cost.
+    /// Describes a function's growth in words that follow its name, such as `is new and costs 0.130 cores`. `amount` is the formatted
+    /// additional cost.
     pub(crate) fn describe(self, subject: MeasuredResource, amount: &str) -> String {
         let verb = if subject == MeasuredResource::Allocations { "allocates" } else { "costs" };
         match self.actual / self.expected {
@@ -99,13 +100,14 @@ pub enum NoVerdictReason {
     TooShort,
     /// No other version ran before the release.
     NoPredecessor,
-    /// The versions before the release ran too briefly.
+    /// The earlier versions ran too briefly to show how much the service's costs normally vary.
     TooLittleHistory,
     /// The release or the version before it has too few samples.
     TooFewSamples,
     /// The profiles are so noisy that even a large regression would not be detected.
     TooNoisy,
-    /// Most call paths of the previous version no longer exist.
+    /// Most of the previous version's cost is in call paths that no longer exist, for example because function names changed or symbols are
+    /// missing.
     OtherNames,
 }
 

@@ -127,9 +127,9 @@ impl Handlers {
     }
 }
 
-/// Whether all code in the call paths `paths` grew by a similar factor. The paths are cut into pieces, and nearly every piece must have
-/// grown by the overall factor raised to the power `part`. For example, with an overall factor of 4 and a `part` of 0.5, a piece must have
-/// doubled.
+/// Whether all code in the call paths `paths` grew, and not just one part of it. The paths are cut into pieces of about equal cost. Nearly
+/// every piece must have grown by at least the overall growth factor to the power of `part`. For example, if the whole grew fourfold and
+/// `part` is 0.5, a piece must have at least doubled.
 pub(crate) fn grew_evenly(
     paths: &[Range<usize>],
     [before, after]: [&CostColumn; 2],

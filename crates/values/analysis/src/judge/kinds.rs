@@ -34,8 +34,8 @@ pub(crate) struct CostHistory<'a> {
 /// How much the ratio of two costs varies over time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RatioScatter {
-    /// Pearson's chi-square statistic for the hypothesis that the ratio of the two costs is constant. `freedom` is its degrees of freedom.
-    /// `leverage` is how much the statistic rises per unit of relative variance of the ratio.
+    /// Pearson's chi-square statistic, which tests whether the ratio of the two costs is constant over time. Its expected value is about
+    /// `freedom + leverage * v`, where `freedom` is the degrees of freedom and `v` is the ratio's relative variance.
     chi_square: f64,
     freedom: f64,
     leverage: f64,
@@ -154,8 +154,8 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> 
         CostColumn::from_node_costs(nodes.map(|node| history.columns.iter().map(|column| column.own(node)).sum()));
     let least = all.total() * SHARE_MIN;
     let mut pieces = cut(call_paths, history, &all, least);
-    // Each subtree either joins a kind of request that varies like it, or starts a new kind. Take the costliest first, so that the small,
-    // noisy ones join and do not start kinds.
+    // Group the subtrees into kinds of request. A subtree joins an existing kind if their costs rise and fall together, and otherwise
+    // starts a new kind. Process the costliest first, so that new kinds are started by large subtrees and not by small, noisy ones.
     pieces.sort_by(|left, right| all.cost_of(right).total_cmp(&all.cost_of(left)));
     let mut kinds: Vec<WorkKind> = Vec::new();
     for piece in pieces.into_iter().filter(|piece| all.cost_of(piece) > 1e-3) {
@@ -179,8 +179,8 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &CostHistory<'_>) -> 
         let rest: Vec<f64> =
             history.columns.iter().zip(&kinds[at].series).map(|(all, own)| all.total() - own).collect();
         let of_all = history.scatter(&kinds[at].series, &rest);
-        // Decide whether this kind of request varies independently of the other code. A kind with most of the cost never qualifies. Its
-        // ratio to the small remainder would vary even if only that remainder were unsteady.
+        // Decide whether the cost of this kind of request varies independently of all other code. A kind with most of the total cost never
+        // qualifies. The other code is then only a small remainder, whose noise alone can make the ratio between the two vary.
         kinds[at].has_own_traffic = of_all.exceeds(SIMILAR) && all.cost_of_paths(&kinds[at].paths) < MOST * all.total();
         kinds[at].follows_all =
             of_all.variance() <= similar.first().map_or(f64::INFINITY, |best| best.1).min(TOGETHER * TOGETHER);

@@ -97,7 +97,7 @@ impl LeadFunction<'_> {
 /// Chooses the functions to report as the causes of a growth in cost from the baseline to the candidate.
 pub(crate) struct LeadFinder<'a, 'b> {
     pub(crate) call_paths: &'a CallPaths,
-    /// The baseline and the candidate.
+    /// The sample counts per call path of the baseline and of the candidate, in this order.
     pub(crate) sides: [&'b CostColumn; 2],
     pub(crate) replaced: &'b Replacements,
     pub(crate) own_code: &'b ApplicationFunctions,
@@ -128,9 +128,9 @@ impl<'a> LeadFinder<'a, '_> {
         let shared =
             |function: &Function| self.sides[1].cost_of_paths(&intersect(&other.function.paths, &function.paths));
         let shared_cost = shared(lead.measured.function).max(shared(lead.source.function));
-        // `shared_cost` is the cost of the stacks that contain both `other` and the chosen cause. Normally any overlap explains the growth
-        // of `other`. But nearly all functions call into the runtime. So if the cause is the runtime, the overlap must be most of an
-        // application function's additional cost.
+        // Decide whether the chosen cause already explains the growth of `other`. Normally it does if any stack contains both functions;
+        // `shared_cost` is the cost of those stacks. But nearly all functions call into the runtime. So if the cause is in the runtime and
+        // `other` is application code, `shared_cost` must be most of the additional cost of `other`.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
             return shared_cost > MOST * other.growth.additional_cost();
         }

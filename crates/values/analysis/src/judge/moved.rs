@@ -10,9 +10,10 @@ use super::kinds::WorkKind;
 /// `STANDARD_ERRORS_MIN` standard errors of sampling noise.
 const FACTOR: f64 = 1.25;
 const STANDARD_ERRORS_MIN: f64 = 4.0;
-/// A fallback for a kind of request whose traffic cannot be estimated, because over three quarters of its cost has vanished, as after a
-/// rename. Its traffic is assumed to have grown by this multiple of the total cost's growth factor. A high value makes it more likely that
-/// new cost counts as moved.
+/// The assumed growth in traffic for a kind of request whose traffic cannot be estimated, as a multiple of the total cost's growth factor.
+/// This applies if over three quarters of its cost is in call paths that have vanished, as after a rename.
+///
+/// The value is high on purpose. The vanished paths then seem to have lost more cost, so more of the cost in new paths counts as moved.
 const UNKNOWN_GROWTH: f64 = 2.5;
 /// When code is extracted into a new function, the caller's self cost falls, but a small drop is lost in the noise. So a new callee's cost
 /// is assumed to have moved out of its caller, up to this fraction of the caller's expected self cost.
@@ -77,8 +78,8 @@ impl<'a> MovedCost<'a> {
         let grown = || paths.iter().filter(|path| self.gains.cost_of(path) > 0.0);
         let callers = join_ranges(grown().map(|path| call_paths.subtree(call_paths.parent(path.start))));
         let nearby = self.losses.cost_of_paths(&intersect(&callers, &others));
-        // If cost moves to a distant part of the call tree, it appears there in new call paths. So count only nodes that are practically
-        // new. If an existing path grows, a saving elsewhere is only a coincidence.
+        // Estimate the cost that moved here from a distant part of the call tree. Such cost appears in new call paths, so count only nodes
+        // with over ten times their expected cost. If an existing path grows while a distant one shrinks, that is treated as a coincidence.
         let nodes =
             judged.iter().flat_map(Range::clone).filter(|node| self.expected.own(*node) * 10.0 < after.own(*node));
         let anywhere = (self.losses.cost_of_paths(&others) - self.gains.cost_of_paths(&others))

@@ -4,7 +4,8 @@ use std::borrow::Cow;
 
 use flamelake_model::frame_name::FrameName;
 
-/// Markers within function names. The text after a marker differs between processes or builds.
+/// Substrings that mark the generated part of a function name, as in Java's `$$Lambda`. The text after such a marker differs between
+/// processes or builds.
 const UNSTABLE_AFTER: [&str; 7] =
     ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ":L#", ".llvm."];
 /// The length of the hash that ends a Rust symbol, with its `::h`.
@@ -82,7 +83,7 @@ fn remove_task_ids(name: &str) -> Option<String> {
         return Some(command.to_owned());
     }
     let mut kept = String::new();
-    // Most names have no id, so copy nothing before the first one is found.
+    // Most names contain no process or thread id. To avoid an allocation for them, start copying to `kept` only when an id is found.
     let mut copied_end = 0;
     let mut rest = name;
     while let Some(start) = rest.bytes().position(|byte| byte.is_ascii_digit()) {
