@@ -120,7 +120,8 @@ pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
     Ok(stacks)
 }
 
-/// Finds the next `;` at or after `at`. It checks `at` first, because the separator is usually there if nodes align with frames.
+/// Finds the next frame separator `;` at or after position `at`. It tests the byte at `at` before it searches, because trie nodes often
+/// begin exactly at a separator.
 fn next_separator(name: &[u8], at: usize) -> Option<usize> {
     let rest = name.get(at..)?;
     if rest.first() == Some(&b';') { Some(at) } else { memchr::memchr(b';', rest).map(|found| at + found) }
@@ -139,7 +140,8 @@ pub(crate) fn format(body: &[u8]) -> Option<ProfileFileFormat> {
     while open > 0 {
         let Record { name, children, .. } = record(&mut reader, None).ok()?;
         open = (open - 1).checked_add(children)?;
-        // Children follow their parent, so there cannot be more pending nodes than remaining bytes.
+        // Each node that is still expected takes at least one byte. If more nodes are expected than bytes remain, the body is in neither
+        // format.
         if open > reader.rest.len() as u64 {
             return None;
         }

@@ -20,7 +20,8 @@ pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 /// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
 /// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
 pub const PROCESS_POOL_LABEL: &str = "__pool__";
-/// The value of [`PROCESS_POOL_LABEL`] is a weight multiplied by this factor, so a weight of 1 is written as 1,000,000.
+/// The factor by which the number in the label [`PROCESS_POOL_LABEL`] is scaled. That number is a weight that compensates for the gaps
+/// between profiles, and a weight of 1 is written as 1,000,000.
 pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
@@ -29,8 +30,8 @@ pub type GroupByValues = Vec<Option<String>>;
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
 pub struct PushTimesAndSumsQuery {
-    /// The profiles to sum. A matcher on a sample label, such as a thread name, affects only the sums. A push whose samples do not match is
-    /// still listed, with a sum of 0.
+    /// The profiles to sum. A matcher on a label of individual samples, such as a thread name, restricts which samples are summed, but not
+    /// which pushes are reported. A push without matching samples is reported with a sum of 0.
     pub selection: ProfileSelectionCriteria,
     /// The ids of the profiles to read. If the list is empty, all profiles are read.
     pub profile_ids: Vec<ProfileId>,
@@ -58,9 +59,9 @@ pub struct ConsecutivePushesSummary {
     pub end_ms: i64,
     /// Number of pushes.
     pub pushes: u64,
-    /// Number of pushes that state a duration.
+    /// The number of summarised pushes whose profile has a known duration.
     pub timed_pushes: u64,
-    /// Sum of the durations of the pushes that state one.
+    /// The total duration of the summarised profiles, in nanoseconds. Profiles of unknown duration add nothing.
     pub duration_ns: i64,
 }
 
@@ -124,8 +125,8 @@ pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) 
     summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
-/// The sample values of one process that have the same group-by label values, summed over time. There is one sum for each
-/// [`ConsecutivePushesSummary`], which covers consecutive pushes of the process.
+/// The sums of one process's sample values, for one combination of group-by label values. There is one sum for each run of consecutive
+/// pushes, which a [`ConsecutivePushesSummary`] describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSampleSums {
     /// The values of the group-by labels.
@@ -193,9 +194,9 @@ impl ProcessPushTimesAndSums {
 pub struct PushTimesAndSums {
     /// The width in milliseconds of the time buckets ("cells") by which pushes were summarised. It is copied from the query.
     pub cell_ms: i64,
-    /// Labels that turned out to vary between the samples of one push, such as a thread name, and that the query's `sample_labels` lacks.
-    /// They would make one process look like several. If there are any, the other fields are empty, and the query must be repeated with
-    /// these labels added.
+    /// Newly discovered labels that vary between the samples of one push, such as a thread name. The query did not list them in
+    /// `sample_labels`, so they would make one process look like several. If there are any, the result has no processes, and the query must
+    /// be repeated with these labels added.
     pub new_sample_labels: SampleLabelNames,
     /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. A series holds
     /// snapshots if its profile type implies so, or if the client that pushed it declared so.

@@ -91,7 +91,7 @@ pub struct StatusError {
 }
 
 impl StatusError {
-    /// Creates an error. Quotations in the message are truncated to 200 characters.
+    /// Creates an error. Any quoted text in the message, such as an invalid input, is truncated to 200 characters.
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: excerpt(message.into()) }
     }

@@ -1,6 +1,6 @@
 //! Truncates the quotations in error messages. Errors quote the invalid part of a request, which can be megabytes long.
 
-/// Maximum number of characters in a quotation, or in a word outside quotes.
+/// Maximum number of characters that an error message keeps of each quoted string, and of each word outside quotes.
 const QUOTED_CHARS_MAX: usize = 200;
 
 /// Truncates long quotations and words with an ellipsis, and leaves the rest of the message unchanged.

@@ -109,8 +109,8 @@ impl<T> NameTable<T> {
         Self { bars: Vec::new(), known: Vec::new(), other: None }
     }
 
-    /// Returns this table's index for the name whose id in the tree is `label_id`. If the name is not in the table yet, `describe` is
-    /// called to get its bar and its bytes.
+    /// Returns the index of a function name in this table, and adds the name if it is new. `label_id` is the id of the name in the call
+    /// tree. For a new name, `describe` returns the flame graph bar that has the name, and the name's bytes.
     #[inline]
     pub(crate) fn index<'a>(&mut self, label_id: u32, describe: impl FnOnce() -> (T, &'a [u8])) -> i64 {
         match self.known.get(label_id as usize).and_then(|known| known.checked_sub(1)) {
@@ -122,8 +122,8 @@ impl<T> NameTable<T> {
         }
     }
 
-    /// Returns the names in index order. The names are scattered in memory. A first, short loop therefore only collects references to them,
-    /// which lets the CPU overlap the cache misses.
+    /// Returns the function names in index order. It first collects references to all names, and only then copies them. The names are
+    /// scattered in memory, and the short first loop lets the CPU wait for several cache misses at once.
     pub(crate) fn finish<'a>(self, text: impl Fn(T) -> &'a str) -> Vec<String> {
         let texts: Vec<&str> = std::iter::once(TOTAL).chain(self.bars.into_iter().map(text)).collect();
         texts.into_iter().map(str::to_owned).collect()

@@ -33,9 +33,11 @@ pub struct FunctionOccurrence {
     pub profile_types: BTreeSet<String>,
     /// The function's source files. Only the first eight by name are kept.
     pub files: BTreeSet<String>,
-    /// The time of the earliest profile that shares a symbol table with the function. That profile need not contain the function.
+    /// An estimate of when the function was first seen. It is the time of the earliest profile whose symbol table lists the function. Many
+    /// profiles share one symbol table, so that profile may have no samples of the function.
     pub first: TimestampNs,
-    /// The time of the latest profile that shares a symbol table with the function. That profile need not contain the function.
+    /// An estimate of when the function was last seen. It is the time of the latest profile whose symbol table lists the function. Many
+    /// profiles share one symbol table, so that profile may have no samples of the function.
     pub last: TimestampNs,
 }
 
@@ -97,8 +99,8 @@ impl FunctionSearchResult {
         self.limit
     }
 
-    /// Whether the search result would keep a function with this name. A full result keeps only the alphabetically first names. If the name
-    /// would be dropped, this also sets the field `more`, which reports that the result is truncated.
+    /// Whether a function with this name may be added to the search result. A full result rejects names that sort after all those it has. A
+    /// rejection also sets the field `more`, which reports that the result is truncated.
     pub fn accepts_name_or_marks_truncated(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);

@@ -31,7 +31,7 @@ pub enum FunctionSelector {
 }
 
 impl FunctionSelector {
-    /// Whether no function is selected, as in a query that needs only the totals.
+    /// Whether no function is selected, as in a query that needs only the sum over all functions.
     pub fn selects_nothing(&self) -> bool {
         matches!(self, Self::Names(names) if names.is_empty())
     }
@@ -54,7 +54,8 @@ pub struct FunctionSeriesQuery {
     pub selection: ProfileSelectionCriteria,
     /// The samples to count.
     pub filter: SampleFilter,
-    /// The functions that get their own series. The overall totals also include the functions that are not selected.
+    /// The functions for which the result has a time series. The result also has a sum over all functions, which this selector does not
+    /// restrict.
     pub functions: FunctionSelector,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
@@ -69,8 +70,8 @@ impl FunctionSeriesQuery {
         last_point(self.selection.range, self.step_ms)
     }
 
-    /// Returns a query that merges all time buckets of this query into one. It reads the same profiles, including the `step_ms`
-    /// milliseconds before the time range that the first bucket covers.
+    /// Returns a copy of this query with one time bucket that spans all the original buckets. For example, a query from 100 to 130 with a
+    /// step of 10 gets one bucket from 90 to 130. It starts at 90 because the first original bucket ends at 100.
     #[must_use]
     pub fn with_single_time_bucket(&self) -> Self {
         let last = self.last_point_time();
@@ -110,8 +111,9 @@ impl FunctionSeriesQuery {
         self.clipped(TimestampMs(start.saturating_add(step_ms - 1 - start.rem_euclid(step_ms))), step_ms)
     }
 
-    /// Returns a query with the same time buckets that reads exactly the profiles of the time range. If the range does not end on a bucket
-    /// boundary, the remainder gets one more point, whose timestamp is after the end of the range.
+    /// Returns a copy of this query that reads exactly the profiles in the requested time range, with the same bucket boundaries. For
+    /// example, a query from 100 to 135 with a step of 10 no longer reads profiles before 100. It also gains a point at 140, for the
+    /// profiles between 130 and 135.
     ///
     /// A query whose start equals its end is returned unchanged, because it can only mean the one bucket that ends at that time.
     #[must_use]
@@ -213,9 +215,9 @@ pub struct AllFunctionsTotalSeries {
 /// The result of a [`FunctionSeriesQuery`] for some or all of the stored profiles. Nothing in it is rounded or truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSeriesResult {
-    /// The series of each function, sorted by group and then by function name.
+    /// One time series for each function and combination of group-by label values. Sorted by those label values, and then by function name.
     pub functions: Vec<FunctionTimeSeries>,
-    /// The totals of each group, sorted by group.
+    /// For each combination of group-by label values, the time series of the sum over all functions. Sorted by those label values.
     pub totals: Vec<AllFunctionsTotalSeries>,
 }
 

@@ -77,15 +77,16 @@ pub fn write_normalised_class_name(name: &str, out: &mut String) {
     } else {
         out.push_str(plain);
     }
-    // The JDK writes the names of hidden classes with dots, and all others with slashes.
+    // The JDK separates packages with dots in the names of hidden classes (generated at run time, such as lambdas), and otherwise with
+    // slashes. Use slashes for both.
     if is_hidden && !out[start..].contains('/') {
         let slashes = out[start..].replace('.', "/");
         out.replace_range(start.., &slashes);
     }
 }
 
-/// Strips the address or hash, or both, from the end of a hidden class: `+0x00007f8204042140/558569884`, `/0x00000000a1065268`,
-/// `/1694819250`.
+/// Strips the address or hash, or both, from the name of a class that the JVM generated at run time. Examples of such suffixes are
+/// `+0x00007f8204042140/558569884`, `/0x00000000a1065268` and `/1694819250`.
 fn without_address(mut name: &str) -> &str {
     loop {
         let head = name.trim_end_matches(|c: char| c.is_ascii_hexdigit());

@@ -33,9 +33,10 @@ pub enum LabelMeaning {
     Profiler,
     /// The id of a sample's thread or CPU core. With such a label, one process produces hundreds of series.
     ThreadId,
-    /// A sample label that users filter by, but that has many or long values, such as a thread name.
+    /// A descriptive label on samples, such as a thread name or an exception message. Users filter by it, but its values can be numerous or
+    /// long.
     Detail,
-    /// A label whose value differs for each sample or push, and that users do not filter by.
+    /// A sample label that is useless for filtering, such as an object id or a sequence number. Ingestion removes it.
     Noise,
 }
 

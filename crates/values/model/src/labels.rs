@@ -27,9 +27,10 @@ pub mod label_name {
     pub const RECEIVED_VIA_OTLP: &str = "__otel__";
     /// A label that some clients send as an ordering hint. The server accepts and removes it.
     pub const ORDER_HINT: &str = "__order__";
-    /// Session id of an agent.
+    /// The id that a profiling client sends to identify its session. Ingestion removes it, unless the limit `max_sessions_per_series` is
+    /// above 0.
     pub const SESSION_ID: &str = "__session_id__";
-    /// `true` on profiles that a sampling rule dropped, and of which only the totals are stored, without stacks.
+    /// `true` on profiles that a sampling rule did not select for full storage. Only their totals are stored, without stacks.
     pub const STACKS_DROPPED_BY_SAMPLING: &str = "__sampled__";
     /// Names the sampling rule under which a profile was kept. A sampling rule stores only a share of the pushed profiles. Clients see the
     /// value as an annotation, not as a label.
@@ -81,7 +82,8 @@ impl Labels {
 
     /// The value of a label; `None` when absent.
     pub fn get(&self, name: &str) -> Option<&str> {
-        // An equality check compares lengths first, so a linear search beats a binary one for the usual dozen labels.
+        // For the usual dozen labels, a linear search is faster than a binary one. It tests names only for equality, which fails at once if
+        // their lengths differ.
         let at = if self.0.len() <= SCAN_MAX {
             self.0.iter().position(|label| *label.name == *name)
         } else {

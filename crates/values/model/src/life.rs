@@ -57,8 +57,8 @@ struct LaterLife {
 }
 
 impl TenantLives {
-    /// Returns the tenant name together with the number of earlier tenants that had this name and were removed. Store new data under this
-    /// value.
+    /// Returns the identity of the tenant that currently has this name: the name, and the number of removed tenants that had it before. Use
+    /// it as the key for new data, so that a later tenant with the same name does not see that data.
     pub fn current(&self, tenant: &TenantId) -> TenantLife {
         TenantLife { tenant: tenant.clone(), number: self.current_life_number(tenant) }
     }
@@ -70,8 +70,9 @@ impl TenantLives {
 
     /// Counts how often a tenant with this name was removed since this process started.
     ///
-    /// Use this count to key per-tenant state that is built during startup. Do not use the count of all removals ever. That count changes
-    /// when the history of removals is loaded, so the state would seem to belong to a removed tenant.
+    /// Use this count in the key of per-tenant state that is built during startup, and not the total number of removals. The total can jump
+    /// during startup, when earlier removals are loaded. State that was built before the jump would then seem to belong to a removed
+    /// tenant.
     pub fn removals_since_startup(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }

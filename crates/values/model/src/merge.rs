@@ -114,14 +114,15 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
                 sum * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
             }
             PartialResult::FunctionSums(_) => sum,
-            // The largest partial result is reused as the merged result, so it needs no new memory. Count only half the size of the other
-            // partial results. They mostly repeat entries of the largest, and each is freed once it is merged.
+            // Estimate the extra memory as half the size of all partial results except the largest. The largest becomes the merged result,
+            // so it needs none. The others mostly repeat its entries, and each is freed once it is merged.
             _ => (sum - largest) / 2,
         }
     }
 
-    /// Whether merging these partial results is cheap enough to do on an I/O thread. That requires at most four small partial results, and
-    /// a small result so far. Sets of call trees may be large, if merging the sets only moves their trees.
+    /// Whether merging these partial results is cheap enough to do on an I/O thread. In general, there must be at most four, and they and
+    /// the result so far must all be small. Sets of call trees are an exception: they may be large, as long as their trees can be collected
+    /// in one set without being merged.
     pub fn is_cheap_to_add(&self, parts: &[PartialResultWithStats]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);

@@ -139,7 +139,7 @@ fn namespace(name: &str) -> Option<&str> {
     }
     let is_word = |char: char| char.is_alphanumeric() || char == '_';
     let name = name.strip_prefix("_<").unwrap_or(name);
-    // In C++, the return type and the arguments can have namespaces of their own.
+    // Search only the qualified name of a C++ function for `::`, because its return type and arguments can contain other namespaces.
     let path = if name.starts_with('<') { name } else { cpp_path(name) };
     let before = path.split_once("::").map_or("", |(before, _)| before);
     let before = if name.starts_with('<') { before } else { before.split('<').next().unwrap_or(before) };
@@ -166,7 +166,7 @@ fn cpp_path(signature: &str) -> &str {
 
 /// Returns the package of a Go, JVM or .NET function, such as `net/http.(*conn).serve`, `java/util/HashMap.put` or `org.acme.Cart.add`.
 fn dotted(name: &str) -> Option<&str> {
-    // A Java method name can be preceded by its return type.
+    // Find the qualified function name: cut off the arguments, and skip the return type that can precede a Java method.
     let head = name.split(['(', '[', '<', '$']).next()?;
     let path = head.split(' ').rfind(|word| word.contains(['.', '/']))?;
     let Some((folder, last)) = path.rsplit_once('/') else { return without_folder(path) };

@@ -48,8 +48,8 @@ impl SampleLabelNames {
         self.0.values().flatten().map(String::as_str).collect()
     }
 
-    /// Returns the labels that identify the process that sent a series. It omits sample labels, and all labels that begin with `__` except
-    /// `__session_id__` and `__hourly__`.
+    /// Returns those labels of a series that identify the process that sent it. Labels that vary between samples, such as a thread name,
+    /// are omitted. So are all labels that begin with `__`, except `__session_id__` and `__hourly__`.
     pub fn process_labels_of(&self, series: &Labels) -> Labels {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {
@@ -95,10 +95,11 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
     hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant_for_process_fingerprint)
 }
 
-/// Hashes a tenant name. [`fingerprint_process`] XORs this hash into its result if the process has a tenant label.
+/// Hashes a tenant name, for use in process fingerprints. [`fingerprint_process`] XORs this hash into its result if the process has a
+/// tenant label.
 ///
-/// Series on ingesters and store-gateways have no tenant label, so their fingerprints lack this hash. Before a querier sends fingerprints
-/// to those servers, it XORs the hash in again, which cancels it.
+/// Only the querier adds tenant labels, so the fingerprints that ingesters and store-gateways compute lack this hash. Before a querier
+/// sends them a fingerprint, it removes the hash with a second XOR.
 pub fn hash_tenant_for_process_fingerprint(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }

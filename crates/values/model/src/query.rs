@@ -61,8 +61,8 @@ pub enum PartialQuery {
         /// The samples to count.
         filter: SampleFilter,
     },
-    /// Reads the same samples as `Tree`, for a flame graph that shows only the heaviest nodes. The responder may send only its heaviest
-    /// nodes, or its whole tree.
+    /// Requests the call tree of the selected samples, for a flame graph that shows only the nodes with the largest totals. Unlike for a
+    /// `Tree` query, the responding server may leave out the smaller nodes.
     TreeSet {
         /// The profiles to read.
         selection: ProfileSelectionCriteria,
@@ -88,8 +88,8 @@ pub enum PartialQuery {
         filter: SampleFilter,
         /// How to trim the stacks for Go's profile-guided optimisation (PGO). `None` leaves them unchanged.
         go_pgo: Option<GoPgoOptions>,
-        /// The call paths that the final, truncated result will show. Where a stack continues beyond these paths, the responder may replace
-        /// the rest with a placeholder.
+        /// The call paths that remain after the final profile has been truncated to its largest nodes. If a stack is deeper than these
+        /// paths, the responding server may replace its deeper frames with a placeholder.
         shown: Option<Arc<LocalTopK>>,
     },
     /// Requests a time series of the sums of the selected profiles.
@@ -172,8 +172,11 @@ impl PartialQuery {
         }
     }
 
-    /// Lowers the size limit up to which a remote server may send its complete call trees, instead of only their heaviest nodes.
-    /// `new_limit_from_current` maps the current limit in bytes to the new one. Queries other than `TreeSet` are unchanged.
+    /// Lowers the size in bytes up to which a remote server may send complete call trees. Above that size, it sends only the nodes with the
+    /// largest totals.
+    ///
+    /// `new_limit_from_current` computes the new limit from the current one. The limit is never raised, and queries other than `TreeSet`
+    /// are unchanged.
     pub fn lower_complete_tree_limit(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
@@ -244,10 +247,10 @@ pub enum PartialResult {
     LabelSets(BTreeSet<Labels>),
     /// The result of `Tree`.
     Tree(Tree),
-    /// The result of a `TreeSet` query as complete, unmerged trees. They come from this process, or from another process that sent all
+    /// The result of a `TreeSet` query as complete, unmerged call trees. They were built locally, or were sent by a server that left out no
     /// nodes.
     TreeSet(Box<CallTreeSet>),
-    /// The result of `TreeSet` from another process that sent only its heaviest nodes.
+    /// The result of a `TreeSet` query, if the responding server sent only the call tree nodes with the largest totals.
     LocalTopK(LocalTopK),
     /// The result of `FunctionSums`.
     FunctionSums(SelfAndTotalByFunction),

@@ -81,7 +81,8 @@ pub enum RecordingRuleAggregation {
     Sum,
     /// For snapshots such as memory in use: the average value of a single process.
     Average,
-    /// For snapshots: each process's average over time, summed over all processes.
+    /// For profiles that are snapshots, such as memory in use: the combined value of all processes. Each process is averaged over time, and
+    /// the averages are added up.
     Together,
 }
 
@@ -99,8 +100,9 @@ impl RecordingRuleAggregation {
                 )));
             }
         };
-        // Only snapshots can be averaged. Reject only the profile types that certainly are not snapshots, such as CPU time. A client can
-        // declare any other type to be a snapshot, and that declaration is seen only when the rule is evaluated.
+        // An average makes sense only for snapshots, such as memory in use. Reject it here for types that certainly add up over time, such
+        // as CPU time. Other types must pass for now: a client may declare them to be snapshots, which shows only when the rule is
+        // evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_snapshot_type(&profile_type.to_string()) {
             return Err(Self::cannot_average_error(profile_type));

@@ -13,12 +13,13 @@ use crate::selector::compile_anchored;
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RelabelConfig {
-    /// The labels whose values are joined. A missing label counts as empty.
+    /// The labels that the relabel rule reads. Their values are joined with `separator` into one text. A missing label counts as empty.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub source_labels: Vec<String>,
-    /// The text between the joined values.
+    /// The text that is put between the values of `source_labels` when they are joined.
     pub separator: String,
-    /// An RE2 expression that must match the whole joined text.
+    /// An RE2 expression that must match the whole of the joined values of `source_labels`. The actions `labelmap`, `labeldrop` and
+    /// `labelkeep` match it against label names instead.
     pub regex: String,
     /// The action `hashmod` divides the hash of the label values by this number, and writes the remainder.
     #[serde(skip_serializing_if = "is_zero")]
@@ -55,27 +56,27 @@ fn is_zero(number: &u64) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RelabelAction {
-    /// Writes the target label if the regex matches. An empty result removes the label.
+    /// Sets `target_label` to `replacement` if `regex` matches the joined values of `source_labels`. An empty result removes the label.
     Replace,
-    /// Writes the joined values in lower case.
+    /// Sets `target_label` to the joined values of `source_labels`, in lower case.
     Lowercase,
-    /// Writes the joined values in upper case.
+    /// Sets `target_label` to the joined values of `source_labels`, in upper case.
     Uppercase,
-    /// Drops series that do not match.
+    /// Keeps a series only if `regex` matches the joined values of `source_labels`.
     Keep,
-    /// Drops series that match.
+    /// Drops a series if `regex` matches the joined values of `source_labels`.
     Drop,
-    /// Drops series whose target label differs from the joined values.
+    /// Keeps a series only if the value of `target_label` equals the joined values of `source_labels`.
     KeepEqual,
-    /// Drops series whose target label equals the joined values.
+    /// Drops a series if the value of `target_label` equals the joined values of `source_labels`.
     DropEqual,
-    /// Writes the hash of the joined values modulo `modulus`.
+    /// Hashes the joined values of `source_labels`, and sets `target_label` to the hash modulo `modulus`.
     HashMod,
-    /// Copies each label whose name matches to a new name, given by the replacement.
+    /// Copies each label whose name matches `regex` to a new name, given by `replacement`.
     LabelMap,
-    /// Removes labels whose name matches.
+    /// Removes the labels whose name matches `regex`.
     LabelDrop,
-    /// Removes labels whose name does not match.
+    /// Removes the labels whose name does not match `regex`.
     LabelKeep,
 }
 
@@ -130,7 +131,8 @@ impl RelabelRules {
         self.0.is_empty()
     }
 
-    /// Applies the rules in order, and returns false if the series is dropped. Unless there are no rules, the labels end up sorted by name.
+    /// Applies the rules to `labels` in order. Returns true if the series is kept, and false if a rule drops it. If there is at least one
+    /// rule, `labels` is also sorted by name.
     pub fn relabel_and_report_if_kept(&self, labels: &mut Vec<(String, String)>) -> bool {
         if self.is_empty() {
             return true;

@@ -62,7 +62,7 @@ pub struct OptionalSampleColumns {
 /// The samples of some profiles of one series. A profile is never split across batches.
 #[derive(Clone, Copy, Debug)]
 pub struct SampleBatch<'a> {
-    /// The index of the series among those of its service, in the same block or ingester.
+    /// Identifies the series that the samples belong to. It is an index into the series that one block or ingester holds for one service.
     pub series: u32,
     /// The profiles; their sample ranges index the slices below.
     pub profiles: &'a [ProfileRow],

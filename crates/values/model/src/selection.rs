@@ -32,8 +32,10 @@ pub struct SampleFilter {
     pub trace_ids: Vec<[u8; 16]>,
     /// Keeps only the stacks whose function names, root first, start with exactly this list. Inlined frames count as frames.
     pub call_site: Vec<String>,
-    /// Keeps only the pushes of certain processes at certain times. Older releases silently ignore this filter, so set it only if all
-    /// servers are new enough. A server is new enough if it has answered a `PushTimesAndSumsQuery`, which lists the pushes of each process.
+    /// Keeps only the profiles that certain processes pushed at certain times.
+    ///
+    /// Older releases silently ignore this filter, so set it only if all servers support it. Any server that can answer a
+    /// `PushTimesAndSumsQuery` supports it.
     pub processes: Option<Arc<ProcessFilter>>,
     /// Keeps only the profiles in this time range. Only queries for function values over time use this field. They need it because their
     /// first and last time bucket can extend beyond the requested range.
@@ -42,8 +44,8 @@ pub struct SampleFilter {
     /// least one frame is applied. If every pattern would remove all frames, the stack is not changed. Only queries for call trees and for
     /// function values over time use this field.
     pub leaf_skips: Vec<FunctionRegex>,
-    /// A hint for tree queries that the caller needs only the stacks that pass through this function. Older releases ignore it and send all
-    /// stacks.
+    /// If set, the caller of a call tree query needs only the stacks that contain this function. This is only a hint: older releases ignore
+    /// it and send all stacks.
     pub through: Option<String>,
     /// The stack filter, which drops stacks and rewrites their frames. `call_site` and `leaf_skips` are applied afterwards, to the
     /// rewritten stacks.

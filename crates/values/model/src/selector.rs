@@ -14,7 +14,8 @@ use crate::{Labels, StatusError};
 const TEXT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of matchers in a selector.
 const MATCHERS_MAX: usize = 512;
-/// Maximum number of regular expressions in a selector, not counting lists of literals. Each may take megabytes of memory.
+/// Maximum number of regular expressions in a selector, because each may take megabytes of memory. Plain alternatives such as `a|b|c` do
+/// not count.
 const REGEXES_MAX: usize = 64;
 
 /// The comparison operator of a matcher.

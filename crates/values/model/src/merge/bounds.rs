@@ -12,7 +12,7 @@ use crate::time_series::{count_exemplars, count_points};
 
 /// Maximum number of label names, label values or label sets.
 const LABELS_MAX: usize = 1_000_000;
-/// Maximum number of points in time series. It equals the number that PromQL may read.
+/// Maximum number of points in all time series of one query result. A PromQL query may read the same number of points.
 const POINTS_MAX: usize = 5_000_000;
 /// The memory limit for queries is divided by this number to get the maximum number of items in a result. Items are labels, points and so
 /// on. The largest allowed result then takes about a seventh of that memory.
@@ -34,8 +34,8 @@ pub struct ResultSizeLimits {
     pub function_points: usize,
     /// Maximum number of (function, service) pairs in the result of a function search.
     pub function_occurrences: usize,
-    /// Maximum bytes of memory for the call trees that a flame graph query keeps unmerged. Further trees are merged to save memory. The
-    /// paths of a tree, called its call trie, do not count if they are in a cache.
+    /// Maximum bytes of memory for the call trees that a flame graph query keeps unmerged. Further trees are merged to save memory. A tree
+    /// consists of call paths and their values, and the paths do not count if a cache already holds them.
     pub tree_bytes: usize,
 }
 
@@ -68,8 +68,8 @@ impl ResultSizeLimits {
             PartialResult::FunctionSums(all) => self.check_function_point_count(all.len()),
             PartialResult::Coverage(all) => self.check_time_series_point_count(all.count_points()),
             PartialResult::Heatmap(all) => self.check_heatmap_dot_count(count_dots(all)),
-            // A function search keeps only the alphabetically first names. Merging may replace these names with earlier ones that occur in
-            // fewer services, so the count can still fall.
+            // Do not check a partial function search result, because its number of (function, service) pairs can still fall. It keeps only
+            // the alphabetically first names, and merging may replace them with earlier names that occur in fewer services.
             PartialResult::Functions(_) => Ok(()),
             // Trees and profiles need no size limit. They are no larger than the symbol tables from which they are built, and those are
             // already in memory.
@@ -108,8 +108,8 @@ impl ResultSizeLimits {
         check(count, self.exemplars, || self.too_many_points())
     }
 
-    /// The end of the error message for too many points or too many exemplar candidates. Both limits share one message, because a result
-    /// may exceed both. The error must not depend on which limit was hit first.
+    /// Returns the part of the error message that names two limits: on points, and on the profiles from which exemplars are chosen. A
+    /// result may exceed both, and the error must not depend on which was hit first, so they share one message.
     fn too_many_points(&self) -> String {
         let Self { points, exemplars, .. } = self;
         format!(

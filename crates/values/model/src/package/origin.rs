@@ -84,8 +84,8 @@ impl FunctionSymbol<'_> {
             return CodeOrigin::Library;
         }
         let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
-        // The service's own packages can start like those of Go's standard library. Examples are the domain `go.acme.com/shop` and the Java
-        // package `io.acme.shop`.
+        // Do not mistake the service's own packages for Go's standard library just because the first segment matches. For example,
+        // `go.acme.com/shop` and the Java package `io.acme.shop` are unrelated to the standard packages `go` and `io`.
         let after_root = &package[root.len()..];
         let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
         let is_domain = after_root.starts_with('.') && after_root.contains('/');
