@@ -140,7 +140,7 @@ test('a person without a listed group learns why', async ({ context, serve }) =>
 
 test('a group with its full path needs that path in its line', async ({ context, keycloak, serve }) => {
   await withMapper(keycloak, await clientPath(keycloak), 'groups', { 'full.path': 'true' }, async () => {
-    await expectRefusal(context, await serve(), 'ann', 'write group:/team-a there');
+    await expectRefusal(context, await serve(), 'ann', 'write group:/team-a in that file');
     await drawn(await signIn(context, await serve({ lines: 'group:/team-a team-a query' }), 'ann'));
   });
 });

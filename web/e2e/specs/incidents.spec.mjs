@@ -157,9 +157,13 @@ test('the overview and the graphs of all stacks are accessible', async ({ open }
   await settled(page, '.overview');
   await expectAccessible(page, 'the overview');
   await page.getByRole('link', { name: 'CPU', exact: true }).click();
+  // Late results move the buttons, and a click during the move is lost.
+  await drawn(page);
   await page.getByRole('radio', { name: 'Inverted' }).click();
   await page.getByRole('application', { name: /^Inverted/ }).waitFor();
+  await settled(page);
   await page.getByRole('radio', { name: 'Call graph' }).click();
+  await expect.poll(() => state(page).get('pane')).toBe('calls');
   await page.getByRole('region', { name: 'Call graph' }).getByRole('button', { name: /^main\.rebuildTaxTables/ }).press('Enter');
   await expect.poll(() => state(page).get('func')).toBe('main.rebuildTaxTables');
   await expectAccessible(page, 'the call graph');
