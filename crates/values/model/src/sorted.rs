@@ -9,8 +9,8 @@ pub(crate) fn merge_sorted<T>(
     order: impl Fn(&T, &T) -> Ordering,
     mut add: impl FnMut(&mut T, T) -> bool,
 ) -> Vec<T> {
-    // Fast path for two lists with one item each. This is common: in a table of functions, each function has a single point. Merging the
-    // two needs no new list.
+    // Fast path for two lists with one item each, which are merged without allocating. This is common in queries for a table of functions,
+    // where each function's time series has a single point.
     if let ([one], [other]) = (&mut left[..], &right[..])
         && order(one, other) == Ordering::Equal
     {

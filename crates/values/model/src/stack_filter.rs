@@ -55,7 +55,8 @@ pub enum FrameGranularity {
     File,
     /// One frame per source line of a function.
     Line,
-    /// One frame per source line, with a name that encodes its [`FramePosition`]. Only the querier requests this granularity.
+    /// One frame per source line, with a name that encodes its [`FramePosition`]. This granularity is internal, and cannot be selected in a
+    /// filter's text form.
     Position,
 }
 
@@ -98,8 +99,8 @@ impl StackFilter {
         *self == Self::default()
     }
 
-    /// Whether the filter can drop stacks and so reduce the total. This is also true for rules that only remove frames, because a stack
-    /// that loses all its frames is dropped.
+    /// Whether the filter can drop whole stacks, and so reduce the profile's total. Rules such as `hide` count too, because a stack is
+    /// dropped if all its frames are removed.
     pub fn drops_stacks(&self) -> bool {
         let keeps = |action: &StackRuleAction| {
             matches!(action, StackRuleAction::PruneFrom | StackRuleAction::AsOwn | StackRuleAction::AsLibrary)

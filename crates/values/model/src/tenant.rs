@@ -1,4 +1,4 @@
-//! The validated tenant id, which is part of every path, key and request type.
+//! The validated tenant id. Storage paths, keys and requests all include it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::{ErrorCode, HasErrorCode};
 pub struct TenantId(Arc<str>);
 
 impl TenantId {
-    /// Maximum length of an id.
+    /// Maximum length of a tenant id, in bytes.
     pub const BYTES_MAX: usize = 150;
 
     /// The tenant of every request while multi-tenancy is off.
@@ -73,7 +73,7 @@ pub enum TenantIdError {
     /// The id is longer than [`TenantId::BYTES_MAX`].
     #[error("tenant id is {bytes} bytes long, at most {} are allowed", TenantId::BYTES_MAX)]
     TooLong {
-        /// The id's length.
+        /// The length of the rejected tenant id, in bytes.
         bytes: usize,
     },
     /// A character outside the allowed set.

@@ -104,9 +104,9 @@ impl TimeRange {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("query start time is after end time")]
 pub struct TimeRangeError {
-    /// The given start.
+    /// The requested start of the time range, which is after `end`.
     pub start: TimestampMs,
-    /// The given end.
+    /// The requested end of the time range, which is before `start`.
     pub end: TimestampMs,
 }
 

@@ -1,4 +1,5 @@
-//! Totals over time: the query, its partial results, and how they are merged by group and point.
+//! Time series queries, which sum profiles per time bucket. This module defines the query and its partial results, and merges those
+//! results.
 
 use std::cmp::Ordering;
 
@@ -51,7 +52,8 @@ pub struct ExemplarCandidate {
     pub profile_id: ProfileId,
     /// The sum of the profile's sample values. Only samples with the group-by label values of this time series count.
     pub value: i64,
-    /// The labels that all series of the profile share, except the group-by labels.
+    /// The profile's labels, without those that the query groups by. If the profile's samples are stored in several series, only the labels
+    /// common to all of them are included.
     pub labels: Labels,
 }
 
@@ -157,7 +159,8 @@ fn merge_annotations(into: &mut Vec<Label>, more: Vec<Label>) {
 }
 
 impl ExemplarCandidate {
-    /// Adds the value that another partial result has for the same profile.
+    /// Merges in the same profile's candidate from another partial result. It sums the values, and keeps the earlier timestamp and the
+    /// labels that both have.
     fn add(&mut self, piece: &Self) {
         self.timestamp = self.timestamp.min(piece.timestamp);
         self.value = self.value.wrapping_add(piece.value);

@@ -88,7 +88,7 @@ impl CallTreeSet {
         tree.own_bytes() + self.demand.estimate_merge_bytes(tree)
     }
 
-    /// The sum of all values.
+    /// The sum of the sample values of all trees in the set.
     pub fn total(&self) -> i64 {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
     }
@@ -126,8 +126,9 @@ impl CallTreeSet {
         self.add(tree);
     }
 
-    /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. The memory of the trees is
-    /// accounted to `cache_entry`, so each copied tree [keeps a reference](CallTreeOfDataSource::with_cache_entry) to that entry.
+    /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. `cache_entry` is the entry
+    /// that holds this set. Each copied tree [keeps a reference](CallTreeOfDataSource::with_cache_entry) to it, so that the cache, and not
+    /// the query, counts the memory of the shared paths.
     #[must_use]
     pub fn clone_from_cache(
         &self,

@@ -55,8 +55,8 @@ pub struct ProfileDecoder {
     profile: ScannedProfile,
     /// Size of the uncompressed message.
     bytes: usize,
-    /// Set if the profile was converted from another format. `None` if it arrived as a pprof message, which is then in the decompression
-    /// buffer.
+    /// The strings and the content hash of a profile that was converted from another format. `None` if the profile arrived as a pprof
+    /// message, which then stays in the decompression buffer.
     tables: Option<TableContent>,
     rewritten: Vec<u8>,
     /// Maximum stack depth, copied from the limits by `validate`.
@@ -151,7 +151,7 @@ impl ProfileDecoder {
         crate::script_frames::replace(&mut self.profile, message, &mut self.rewritten, originals);
     }
 
-    /// Repairs a Go profile. Call it only for [`Language::Go`].
+    /// Removes type parameters from the names of generic Go functions, and repairs truncated stacks. Call it only for [`Language::Go`].
     pub fn repair_go_profile(&mut self) {
         let message = message(&self.inflater, self.tables.as_ref());
         go_fixes::remove_type_parameters(&mut self.profile, message, &mut self.rewritten);
@@ -159,15 +159,16 @@ impl ProfileDecoder {
         go_fixes::truncated::repair(&mut self.profile, texts);
     }
 
-    /// Applies all repairs to a validated profile. Apart from the Go repairs, function names from Pyroscope's SDKs are left unchanged,
-    /// because dashboards depend on them.
+    /// Corrects known quirks of profilers in a validated profile, such as truncated Go stacks and ambiguous function names. If the profile
+    /// comes from a Pyroscope SDK, its function names are kept, because dashboards depend on them. The repairs for Go apply even then.
     pub fn repair_profiler_quirks(&mut self, language: Language, series_labels: &[(String, String)]) {
         if language == Language::Go {
             self.repair_go_profile();
         }
         let message = message(&self.inflater, self.tables.as_ref());
         numeric_ids::write_as_text(&mut self.profile, message, &mut self.rewritten);
-        // Older Node.js SDKs send pprof without the label that identifies the SDK.
+        // Treat any Node.js profile that arrived as pprof as coming from a Pyroscope SDK. Older versions of that SDK omit the
+        // `pyroscope_spy` label that identifies it.
         let is_of_sdk =
             language_of_sdk(series_labels).is_some() || (language == Language::NodeJs && self.tables.is_none());
         if language == Language::Go || is_of_sdk {
@@ -179,8 +180,8 @@ impl ProfileDecoder {
         }
     }
 
-    /// Whether the profile has the header that Go's `pprof.NewProfile` writes. Such a profile is a
-    /// snapshot of the objects that exist at one moment.
+    /// Whether this looks like a custom Go profile, created with `pprof.NewProfile`, judging by its sample type, period and duration. Such
+    /// a profile counts the objects that exist at one moment, not events over time.
     pub fn is_go_custom_snapshot_profile(&self) -> bool {
         let ScannedProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
             return false;

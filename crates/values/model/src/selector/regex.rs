@@ -27,9 +27,9 @@ const REPEAT_MAX: u32 = 1000;
 /// A compiled pattern.
 #[derive(Clone, Debug)]
 pub(super) enum Pattern {
-    /// `.*`
+    /// The pattern `.*`, which matches any text.
     Any,
-    /// `.+`
+    /// The pattern `.+`, which matches any non-empty text.
     NonEmpty,
     /// The sorted alternatives of a pattern that has only literals, such as `a|b|c`.
     OneOf(Box<[String]>),
@@ -252,8 +252,8 @@ impl<'a> Translator<'a> {
         Ok(())
     }
 
-    /// Translates `\Q…\E`, starting at the `Q`. It leaves the last character of the sequence unread, because the caller always consumes one
-    /// character afterwards.
+    /// Translates a `\Q…\E` section, in which every character is a literal. The input starts at the `Q`. It leaves one character unread,
+    /// such as the final `E`, because the caller always skips one character afterwards.
     fn quoted(&mut self) {
         let text = &self.rest[1..];
         let (inside, after) =

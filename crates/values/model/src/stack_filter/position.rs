@@ -1,13 +1,13 @@
-//! Encodes a source position in a frame name, which the querier can decode again. With such names, the query that sums values per function
-//! returns sums per source line.
+//! Encodes a source position (function, file and line) as the name of a stack frame, and decodes it again. Each source line then looks like
+//! a separate function, so the query that sums values per function can return sums per line.
 
 use std::fmt::Write as _;
 
 use crate::StatusError;
 use crate::function_regex::FunctionRegex;
 
-/// A source line within a function. If the field `inlined` names another function, the position stands for the inlined call to that other
-/// function on this line.
+/// A source line within a function. It can also represent an inlined call on that line, in which case the field `inlined` names the called
+/// function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FramePosition<'a> {
     /// The name of the function.

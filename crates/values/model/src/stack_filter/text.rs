@@ -30,7 +30,7 @@ const GRANULARITIES: [(&str, FrameGranularity); 4] = [
     ("line", FrameGranularity::Line),
 ];
 
-/// Formats one term of a stack filter as `word=value`, and quotes the value if necessary.
+/// Formats one term of a stack filter as `keyword=value`, and quotes the value if necessary.
 pub fn format_filter_term(keyword: &str, value: &str) -> String {
     if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) {
         return format!("{keyword}=\"{}\"", value.replace('"', "\"\""));

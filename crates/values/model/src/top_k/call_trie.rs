@@ -46,14 +46,14 @@ pub(super) enum Step {
     Leave,
 }
 
-/// A position in the call trie. It holds a node, its name id, and a reference to the next node that has several children. With that
-/// reference, the node's children can be found without a search.
+/// A cursor for walking down the call trie. Besides the node and its name id, it stores where the tree next branches, so that children can
+/// be found without a search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) node: u32,
     pub(super) name: u32,
-    /// Where the tree next branches: the index in `forks` of the first node, from this one on in preorder, that has several children. Each
-    /// node before that one has at most one child, whose id is the node's id plus 1.
+    /// The index in the table `forks` of the next branching point. That is the first node with several children in preorder, starting with
+    /// this node itself. On the way there, a node's only child always has the node's id plus 1.
     fork: u32,
 }
 
@@ -87,8 +87,8 @@ impl CallTrie {
     fn new(parents: &[u32], mut ends: Vec<u32>, node_names: Vec<u32>, names: NameList) -> Self {
         let mut forks = Vec::new();
         for at in 0..ends.len() {
-            // This node's entry in `ends` is not needed again, so reuse it to save an array. It now holds the index in `forks` of the next
-            // node that has several children.
+            // Reuse `ends` to avoid allocating another array. The node's old entry, the end of its subtree, moves to `end`. The new entry
+            // is the index in `forks` of the next node that has several children.
             let end = std::mem::replace(&mut ends[at], forks.len() as u32);
             if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
                 continue;
@@ -141,8 +141,8 @@ impl CallTrie {
         let mut parents = vec![0; ends.len()];
         let mut names = String::new();
         let mut name_ends = Vec::new();
-        // To save an array, reuse `sizes` to map each old node id to its new id. While the children of a node are being numbered, the
-        // node's entry in `ends` holds the id for its next child.
+        // Reuse `sizes` to avoid allocating another array. The loop replaces each node's subtree size with the node's id in the new trie.
+        // Meanwhile, `ends` holds for each new node the id that its next child will get.
         let mut ids = sizes;
         let mut own_names = Vec::new();
         ids[0] = 0;
@@ -195,8 +195,8 @@ impl CallTrie {
         self.node_names.get(node)
     }
 
-    /// Walks up from `node` for as long as the parent's id is one less than the child's, and returns the node at which the walk ends. It
-    /// never returns an id below `first`.
+    /// Returns the topmost ancestor of `node` that is reached through consecutive ids, but no id below `first`. For example, if the path to
+    /// node 9 is 2, 7, 8, 9, the result is 7. With `first` = 8, it is 8.
     #[inline]
     pub(super) fn find_chain_start(&self, node: u32, first: u32) -> u32 {
         self.parents.find_chain_start(node, first)
@@ -248,8 +248,8 @@ impl CallTrie {
         self.is_received
     }
 
-    /// Walks the paths to the given `(node, self value)` pairs, which must be sorted by node, and calls `take` for each step. It visits no
-    /// other nodes, and ignores values of the root.
+    /// Walks depth first from the root to each node in `values`, and reports each move and each self value to `take`. `values` holds
+    /// `(node, self value)` pairs, sorted by node. Other branches are not visited, and a value of the root is ignored.
     #[inline]
     pub(super) fn visit(&self, values: impl Iterator<Item = (u32, i64)>, mut take: impl FnMut(Step)) {
         let mut current = 0;
@@ -284,8 +284,8 @@ impl CallTrie {
         Place { node: 0, name: NONE, fork: 0 }
     }
 
-    /// Returns the id of the first node with several children that is at or after this node in preorder. That node need not be a
-    /// descendant. If there is no such node, the result is larger than any node id.
+    /// Returns the id of the next node that has several children, searching in preorder from this node itself. The result can be outside
+    /// this node's subtree. If there is no such node, the result is larger than any node id.
     #[inline]
     pub(super) fn next_fork(&self, place: Place) -> u32 {
         self.forks[place.fork as usize].node
@@ -298,13 +298,13 @@ impl CallTrie {
         if steps == 0 { place } else { Place { node, name: self.name_id_of(node), fork: place.fork } }
     }
 
-    /// Prefetches into the CPU cache what a walk down from this node reads next. That is the names along its chain of single children, and
-    /// the children of the next node that has several.
+    /// Prefetches into the CPU cache the data for walking down from this node. It loads the name ids of the chain of single children below
+    /// the node, and the children at the point where the tree next branches.
     #[inline]
     pub(super) fn touch_run(&self, place: Place) {
         let heading = self.forks[place.fork as usize];
-        // If this node has several children, its name need not be prefetched. Load the root's name in that case. Skipping the load would
-        // need a branch that the CPU cannot predict.
+        // Only a node that starts a chain of single children needs its name id prefetched. For a node with several children, read the
+        // root's name id as a dummy. That is cheaper than a branch that the CPU cannot predict.
         let name = self.name_id_of(if heading.node == place.node { 0 } else { place.node });
         // A CPU cache line holds five entries of `forks`, so reading at these offsets prefetches the next three cache lines.
         let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);

@@ -8,8 +8,8 @@ use super::{CallTreeOfDataSource, CallTreeSet, TrieId};
 use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
-/// A placeholder in the mapping from one tree's ids to the ids that all trees share. It marks a node or name that has been queued for
-/// lookup, but has no shared id yet.
+/// A placeholder in a table that translates one tree's ids into the ids of the union of all trees' paths. It marks a node or name that is
+/// queued for lookup, but has no id in the union yet.
 const LISTED: u32 = u32::MAX - 1;
 /// Limits the cache that maps the nodes of each input tree to their path ids in the union. With 8, the cache is cleared once it holds more
 /// than 8 nodes per distinct path. It is never cleared below [`KEPT_NODES_MIN`] nodes.
@@ -28,8 +28,8 @@ pub struct CallPathUnion {
     trie_nodes: usize,
 }
 
-/// Maps the node ids and name ids of one call trie to the ids that all trees share. An entry is filled in when a value on its path is first
-/// added.
+/// Translates the node ids and name ids of one call trie into the ids of the union of all trees' paths. An id is translated the first time
+/// that a sample value needs it.
 #[derive(Debug, Default)]
 struct TrieNumbers {
     nodes: Vec<u32>,

@@ -34,7 +34,8 @@ impl<'a> FunctionSumCalculator<'a> {
         }
         let sums = &mut sums[..];
         let is_found = &mut is_found[..];
-        // With a copy of its own, the compiler keeps the set's address in a register during the inner loop.
+        // Clone the set of recursive calls, which is cheap. With a local variable, the compiler can keep the set's address in a register
+        // during the inner loop.
         let recursive_calls = trie.recursive_calls().clone();
         // The totals of finished subtrees that have not been added to their parents yet, as `(parent, total)`. All these parents are
         // ancestors of the current node, so the list is sorted by parent id.
@@ -50,12 +51,13 @@ impl<'a> FunctionSumCalculator<'a> {
             while let Some((_, below)) = waiting.pop_if(|(parent, _)| *parent == node) {
                 total = total.wrapping_add(below);
             }
-            // The callers above this node have the same total, up to one that has a self value or another child. In preorder, such a chain
-            // of callers is a range of ids, so it is handled in one short loop.
+            // Add the total to this node's function and to its callers in one loop. Going up, the total stays the same until a caller has a
+            // self value or another child. Nodes are numbered in preorder, so the callers below that one have consecutive ids.
             let next = last(values).max(last(&waiting));
             let first = trie.find_chain_start(node, next + 1);
             trie.visit_names(first..node + 1, |call, name| {
-                // A recursive call must not count again. Multiply by 0 instead of branching, because the CPU could not predict the branch.
+                // A recursive call is already included in the total of the outer call, so it adds 0. Multiplying is faster than a branch
+                // that the CPU cannot predict.
                 let sum = &mut sums[name as usize][1];
                 *sum = sum.wrapping_add(total * i64::from(!recursive_calls.contains(call)));
                 if !is_found[name as usize] {
@@ -72,7 +74,7 @@ impl<'a> FunctionSumCalculator<'a> {
         &self.found
     }
 
-    /// Returns the self value and the total of a name id.
+    /// Returns `[self value, total]` of the function with this name id, from the last computation.
     pub fn self_and_total_of(&self, name_id: u32) -> [i64; 2] {
         self.sums[name_id as usize]
     }

@@ -19,7 +19,7 @@ use crate::tree::TreeView;
 /// Sets a safety margin for the next round of requests, because new profiles can arrive between rounds. With 8, the querier also requests
 /// nodes whose total is up to an eighth below the smallest total that is shown.
 const MARGIN_SHARE: i64 = 8;
-/// Maximum memory of a list of paths that is sent to other processes.
+/// Maximum memory, in bytes, of a list of call paths that the querier sends to the servers in a request.
 const LIST_BYTES_MAX: usize = 16 << 20;
 
 /// The heaviest nodes of the sum of all servers' trees, with their exact values. `SIDES` is 1 for a flame graph, and 2 for a diff, where
@@ -135,7 +135,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     /// Selects the `max_nodes` nodes with the largest known totals, and all nodes that tie with the last of them. It stores that last total
     /// in `cut`, as the threshold for being shown in the flame graph.
     fn take_heaviest(&mut self, max_nodes: usize) -> Option<()> {
-        // In a diff, the root counts as a node (docs/compatibility/query.md#differences).
+        // In a diff, the root counts towards `max_nodes`, so one node fewer is selected below it (docs/compatibility/query.md#differences).
         let wanted = max_nodes - usize::from(SIDES > 1);
         if wanted == 0 {
             self.cut = self.merge.nodes[0].weight().max(1);
@@ -155,13 +155,15 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     fn take_candidates(&mut self, max_nodes: usize) -> Option<()> {
         let cut = self.cut;
         let bound = self.bound();
-        // `bound` is the largest total that a node can have if no server sent it. If `bound` reaches the smallest total that is shown, any
-        // unknown node could be shown. Requesting specific nodes is then useless. The next round must instead make the servers send lighter
-        // nodes too.
+        // `near` is the total that a node must be able to reach to be requested by its path in the next round.
+        //
+        // `bound` is the largest possible total of a node that no server sent. If it reaches `cut`, the smallest total that is shown, then
+        // any unknown node might belong in the flame graph. Requesting known nodes cannot settle that, so `near` is set out of reach. The
+        // next round makes the servers send lighter nodes instead.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
         while let Some((_, at)) = self.merge.pop(0).filter(|_| bound > 0) {
-            // A node that an earlier round requested is requested again. Otherwise two nodes could be uncertain in alternating rounds, and
-            // the query would never finish.
+            // Keep requesting every node that an earlier round requested (`is_listed`). Otherwise round 2 might request only node A, round
+            // 3 only node B, and so on, and no round would return both exact totals.
             let node = &self.merge.nodes[at as usize];
             if node.is_listed || node.weight_max() >= near {
                 self.take(at, max_nodes)?;

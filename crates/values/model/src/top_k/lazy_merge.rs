@@ -27,8 +27,8 @@ const ORIGINS_PER_NODE: usize = 64;
 /// still needs less memory than the paths of its input trees.
 const MERGED_SHARE: usize = 32;
 
-/// Returns how many nodes a merge may always create while it searches for the `max_nodes` heaviest nodes, however small its input trees
-/// are. It needs more only if very many nodes have equal totals or the same parent.
+/// Returns a limit on the nodes that a merge may create while it searches for the `max_nodes` heaviest nodes. Very large input trees can
+/// raise the limit. A search exceeds it only if very many nodes have equal totals or the same parent.
 pub(super) fn nodes_max(max_nodes: usize) -> usize {
     max_nodes.saturating_mul(8).max(1 << 18)
 }
@@ -83,8 +83,8 @@ impl<const SIDES: usize> Node<SIDES> {
 
 struct Source<'a> {
     tree: &'a CallTreeOfDataSource,
-    /// Which profile the tree belongs to: 1 for the second profile of a diff, and otherwise 0. `None` for the tree that only lists the
-    /// paths which the querier requested, and whose values are ignored.
+    /// The profile to which this input tree's values are added: 0 for a flame graph, and 0 or 1 for the two profiles of a diff. `None`
+    /// marks a special input without values, which only lists the call paths that the querier requested.
     side: Option<usize>,
     /// Maps the name ids of this input tree to the name ids of the merged tree. Entries are filled in on first use.
     names: Vec<u32>,
@@ -138,8 +138,8 @@ pub(super) struct LazyMerge<'a, const SIDES: usize> {
     /// Maps each function name to its id in the merged tree. It stays empty if there is only one input tree, whose names are already
     /// distinct.
     name_ids: HashMap<&'a str, u32, foldhash::fast::RandomState>,
-    /// For each name id, the most recently created node with that name. While the children of a node are merged, this array finds a sibling
-    /// with the same name. That avoids a hash table.
+    /// For each name id, the index of the most recently created node with that name. Siblings are created one after another, so if the
+    /// current parent already has a child with the name, it is this node. No hash table is needed.
     newest: Vec<u32>,
     origins: Vec<Origin>,
     /// The total number of nodes in all input trees.
@@ -235,8 +235,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
             for child in tree.children(branch) {
                 #[cfg(test)]
                 super::tests::count_visit();
-                // If only one input tree has the parent, its children need no matching by name. Their names are then looked up later, and
-                // only for the children that are selected.
+                // If the parent node occurs in only one input tree, its children are already distinct and need not be merged by name. Their
+                // names are looked up later, and only for the children that the search selects.
                 let at = if first.next == NONE {
                     self.push(NONE)
                 } else {

@@ -11,9 +11,10 @@ use crate::tree::Tree;
 /// A server sends its whole tree if it is not much larger than requested. With 6, a request for 1,000 nodes returns the whole of a tree
 /// with up to 6,000. Truncating such a tree would not pay off, because the querier would usually need a second request.
 const WHOLE_FACTOR: usize = 6;
-/// A server also sends its whole tree if truncation saves little. With 3, that is the case if the truncated result keeps at least a third
-/// of the nodes. That result can be much larger than requested. It includes all nodes that tie with the lightest, and all nodes above the
-/// request's `floor`.
+/// A server sends its whole tree if truncating it would save little. With 3, it does so if at least a third of the nodes would remain.
+///
+/// Far more nodes than requested can remain. Truncation keeps all nodes that tie with the lightest requested node, and all whose total
+/// exceeds the request's `floor`.
 const WHOLE_FACTOR_OF_TAKEN: usize = 3;
 /// The estimated bytes of memory per node when trees are fully merged by function name.
 const MERGED_NODE_BYTES: usize = 24;
@@ -166,7 +167,7 @@ impl LocalTopK {
         self.names.len() as u32 - 1
     }
 
-    /// Sets all values to 0, for use as a plain list of paths.
+    /// Sets all node values to 0. The result only lists call paths, for example those that the querier requests from the servers.
     pub(super) fn into_list(mut self) -> Self {
         for node in &mut self.nodes {
             node.value = 0;
@@ -209,8 +210,8 @@ impl From<&LocalTopK> for CallTreeOfDataSource {
 pub enum PrunedTreeSet {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
     Top(LocalTopK),
-    /// The complete, unmerged trees, which the querier's request allows. The second field identifies the call tries that the querier
-    /// already has, and that need not be sent. A call trie holds a tree's paths without values.
+    /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries (a tree's
+    /// paths without values) that the querier has cached, so that they need not be sent again.
     Trees(Vec<CallTreeOfDataSource>, Arc<CachedCallTries>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
@@ -241,8 +242,8 @@ impl CallTreeSet {
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
 fn take(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopK> {
-    // If the trees have at most `small` nodes, send all of them. `small` is capped, because visiting all nodes of larger trees would exceed
-    // the limit on the nodes that a merge may create.
+    // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
+    // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
     if CallTreeOfDataSource::have_at_most(&trees[0], small) {
         return take_all(trees, demand);

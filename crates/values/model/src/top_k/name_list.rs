@@ -31,7 +31,8 @@ enum Kinship {
     /// No list with mostly the same function names was found. This list therefore serves as a reference: later lists with similar names are
     /// mapped to its ids.
     First,
-    /// The reference list that has mostly the same names, and a mapping from this list's name ids to the ids in that list.
+    /// Another list has mostly the same function names. The fields are that list, and a table that translates this list's name ids into
+    /// that list's ids.
     Matched(Weak<NameList>, Arc<[u32]>),
 }
 
@@ -65,8 +66,8 @@ impl NameList {
         &self.text[self.range(name)]
     }
 
-    /// Returns the bytes of a name. Unlike [`text`](Self::text), it does not check character boundaries, so it does not load the name into
-    /// the CPU cache.
+    /// Returns a function name as bytes, without reading them from memory. [`text`](Self::text) must read them to check the UTF-8 character
+    /// boundaries, which can cause a CPU cache miss.
     #[inline]
     pub(super) fn bytes(&self, name: u32) -> &[u8] {
         &self.text.as_bytes()[self.range(name)]
@@ -93,8 +94,8 @@ impl NameList {
         if self.is_sorted { place } else { self.order.get_or_init(sort)[place as usize] }
     }
 
-    /// Searches the reference lists `firsts` for one that has mostly the same names as this list. Returns its position in `firsts`, and a
-    /// mapping from this list's name ids to the ids in that list.
+    /// Looks for a list in `firsts` that has mostly the same function names as this list. Returns the index of that list in `firsts`, and a
+    /// table that translates this list's name ids into that list's ids.
     pub(super) fn match_with(&self, firsts: &[&Arc<Self>]) -> Option<(usize, Arc<[u32]>)> {
         let mut kinship = self.kinship.lock().unwrap_or_else(PoisonError::into_inner);
         match &*kinship {
@@ -113,7 +114,8 @@ impl NameList {
         found
     }
 
-    /// Whether this list is a reference list, to whose ids the names of similar lists can be mapped.
+    /// Whether no similar list of function names was found for this list. Later lists with similar names can then translate their name ids
+    /// into this list's ids.
     pub(super) fn is_first(&self) -> bool {
         matches!(*self.kinship.lock().unwrap_or_else(PoisonError::into_inner), Kinship::First)
     }

@@ -61,11 +61,11 @@ impl NodeSet {
         before + (bits & ((1 << (node % 32)) - 1)).count_ones()
     }
 
-    /// Returns the largest id in the set that is at most `node`, but never less than `first`.
+    /// Returns the largest id in the set from `first` to `node`, or `first` if the set has no id in that range.
     #[inline]
     pub(super) fn previous_or(&self, mut node: u32, first: u32) -> u32 {
         while node > first {
-            // The shift drops the bits of the larger ids.
+            // Shift out the bits of the ids above `node`, so that the highest remaining bit is the nearest id at or below it.
             match self.words[node as usize / 32].bits << (31 - node % 32) {
                 0 => node = (node & !31).saturating_sub(1),
                 bits => return first.max(node - bits.leading_zeros()),
@@ -74,7 +74,7 @@ impl NodeSet {
         first
     }
 
-    /// Returns the smallest id in the set that is at least `node`, but never more than `last`.
+    /// Returns the smallest id in the set from `node` to `last`, or `last` if the set has no id in that range.
     #[inline]
     pub(super) fn next_or(&self, mut node: u32, last: u32) -> u32 {
         while let Some(word) = self.words.get(node as usize / 32).filter(|_| node < last) {

@@ -48,16 +48,17 @@ pub(super) fn find<const SIDES: usize>(tree: &CallTreeOfDataSource, max_nodes: u
     copy_shown(tree, &runs, cut, count)
 }
 
-/// Selects chains of nodes with the same total, heaviest first, until the `max_nodes` heaviest nodes are known. Returns the chains, the
-/// smallest total that is shown, and the number of nodes that reach that total.
+/// Selects the `max_nodes` nodes with the largest totals. It selects a whole chain of single children at once if they all have the same
+/// total. Returns the chains, the smallest total that is shown, and the number of nodes with at least that total.
 fn take_runs(tree: &CallTreeOfDataSource, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
     let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
     // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all runs.
     let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
     runs.push(Run::new(tree, tree.root()));
     bands.last_mut()?.push(0_u32);
-    // The loop below selects chains of nodes from one bucket of similar totals at a time. `taken` holds the total and the length of each
-    // chain from the current bucket. `count` includes the root, but `max_nodes` does not.
+    // The loop below processes one bucket of chains with similar totals at a time, the heaviest bucket first. `taken` lists `(total, number
+    // of nodes)` for each chain in the current bucket. `count` is the number of nodes selected so far. It includes the root, so the target
+    // is `max_nodes + 1`.
     let mut taken = Vec::new();
     let mut count = 0;
     let wanted = max_nodes.saturating_add(1);
@@ -73,7 +74,8 @@ fn take_runs(tree: &CallTreeOfDataSource, max_nodes: usize) -> Option<(Vec<Run>,
             for &at in &wave {
                 let Run { top, total, .. } = runs[at as usize];
                 let start = runs.len() as u32;
-                // Only the root can have a total of 0, in which case nothing below it is shown.
+                // An empty tree has only its root shown. The root is the only node here that can have a total of 0, because children with a
+                // total of 0 are never queued.
                 let len = if total > 0 { tree.run_len(top) } else { 1 };
                 for child in tree.children(tree.skip(top, len - 1)) {
                     let child = Run::new(tree, child);

@@ -44,12 +44,13 @@ pub struct CallTreeOfDataSource {
     is_ordered: bool,
     /// The self value and the total of each function. They are computed on first use and shared by all clones.
     functions: Arc<OnceLock<SumsByName>>,
-    /// The cache entry to which the memory of the call trie is charged. Holding it prevents the cache from evicting the entry.
+    /// The cache entry that the call trie belongs to, if any. The cache then counts the trie's memory, and the query does not. Holding this
+    /// reference prevents the cache from evicting the entry.
     keeper: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// A node of the call trie, together with the nodes in its subtree that have a self value. Those nodes are given as an index range into the
-/// tree's field `leaves`.
+/// A cursor on one node of the tree. It also holds the index range in `leaves` (the nodes with a self value) that belongs to the node's
+/// subtree. From that range, the node's total is computed with one subtraction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Branch {
     place: Place,
@@ -110,8 +111,8 @@ impl CallTreeOfDataSource {
         }
     }
 
-    /// Attaches the cache entry to which the memory of the tree's call trie is charged. The trie then does not count towards the query's
-    /// memory.
+    /// Records that the tree's call trie (its paths) belongs to this cache entry, and keeps the entry alive. The cache already counts the
+    /// trie's memory, so it no longer counts towards the query's memory limit.
     #[must_use]
     pub fn with_cache_entry(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
         Self { keeper: Some(cache_entry), ..self }
@@ -219,13 +220,13 @@ impl CallTreeOfDataSource {
         self.nodes_with_values().zip(self.self_values())
     }
 
-    /// Lists only the nodes of [`values`](Self::values).
+    /// Lists the ids of the nodes that have a self value, in ascending order.
     #[inline]
     pub fn nodes_with_values(&self) -> impl Iterator<Item = u32> + '_ {
         self.leaves.iter()
     }
 
-    /// Lists only the self values of [`values`](Self::values).
+    /// Like [`values`](Self::values), but yields only the self values, without their node ids.
     #[inline]
     pub fn self_values(&self) -> impl Iterator<Item = i64> + '_ {
         self.sums.windows(2).map(|sums| sums[1].wrapping_sub(sums[0]))

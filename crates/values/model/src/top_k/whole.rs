@@ -64,8 +64,8 @@ impl CachedCallTries {
         self.0.keys().copied()
     }
 
-    /// Whether the querier has cached this call trie (the paths of a tree). A trie's id is computed no later than when the trie is first
-    /// sent. If it has no id yet, this returns false without computing one.
+    /// Whether the querier has cached this call trie (the paths of a tree). Sending a trie computes its id, so a trie without an id has
+    /// never been sent. For such a trie, this returns false and avoids the cost of hashing it.
     pub fn contains(&self, trie: &CallTrie) -> bool {
         trie.known_id().is_some_and(|id| self.0.contains_key(&id))
     }

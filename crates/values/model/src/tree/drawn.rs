@@ -14,7 +14,7 @@ pub(crate) struct DrawnNodes {
     slots: Vec<u32>,
     /// For each drawn node, the offset in `runs` at which its children start. One more entry marks the end of the last node's children.
     starts: Vec<u32>,
-    /// The tree indexes of all drawn children, grouped by parent.
+    /// The children of all drawn nodes, as node indexes in the full tree. The children of one parent are stored next to each other.
     runs: Vec<u32>,
 }
 

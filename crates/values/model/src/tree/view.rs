@@ -40,8 +40,8 @@ impl<'a> Drawable<'a> for Truncation<'a> {
 pub struct ViewNode<'a> {
     /// The function's name. Empty for the virtual root.
     pub name: &'a str,
-    /// The node's self value. One exception is a real function named `other`. It shares its node with the placeholder for truncated
-    /// siblings, so its value includes their totals.
+    /// The node's self value. For a node named `other`, it also includes the totals of all truncated siblings, even if a real function has
+    /// that name.
     pub value: i64,
     /// The self value plus all descendants. It is 0 only for the virtual root of an empty tree.
     pub total: i64,

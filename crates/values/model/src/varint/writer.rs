@@ -52,7 +52,7 @@ impl VarintWriter<'_> {
         let halves = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
         let pairs = halves & 0x0000_3fff_0000_3fff | (halves & 0x0fff_c000_0fff_c000) << 2;
         let sevens = pairs & 0x007f_007f_007f_007f | (pairs & 0x3f80_3f80_3f80_3f80) << 1;
-        // Set the continuation bit in every byte before the last one that is needed.
+        // Set the continuation bit in all bytes of the varint except the last. `last` is the index of that last byte.
         let last = (sevens | 1).ilog2() / 8;
         let more = 0x0080_8080_8080_8080 >> (56 - 8 * last);
         self.buffer[self.len..self.len + 8].copy_from_slice(&(sevens | more).to_le_bytes());

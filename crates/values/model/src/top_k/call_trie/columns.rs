@@ -11,7 +11,7 @@ pub(super) const SHORT_NAMES_MAX: usize = 1 << 16;
 /// The parent of each node. In preorder, most nodes directly follow their parent, so only the parents of the other nodes are stored.
 #[derive(Clone, Debug)]
 pub(super) struct Parents {
-    /// The root, and each node whose parent is not the node directly before it.
+    /// The nodes whose parent is stored explicitly, because its id is not the node's id minus 1. The root is one of them.
     jumps: NodeSet,
     of_jumps: Box<[u32]>,
 }
