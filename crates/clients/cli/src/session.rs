@@ -36,6 +36,7 @@ pub(crate) fn save(url: &str, session: Option<String>) -> anyhow::Result<PathBuf
     let mut options = std::fs::OpenOptions::new();
     let mut text = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
     text.write_all(serde_json::to_string_pretty(&sessions)?.as_bytes())?;
-    std::fs::rename(&new, &file).with_context(|| format!("cannot write {} to save the login session", file.display()))?;
+    std::fs::rename(&new, &file)
+        .with_context(|| format!("cannot write {} to save the login session", file.display()))?;
     Ok(file)
 }

@@ -108,7 +108,9 @@ impl Client {
         request: &impl Message,
     ) -> Result<Answer, CallError> {
         let bytes = self.call_connect_method_with_bytes(method, request.encode_to_vec()).await?;
-        let answer = Answer::decode(bytes).with_context(|| format!("cannot read the server's response to {method}: check that it runs the same release"));
+        let answer = Answer::decode(bytes).with_context(|| {
+            format!("cannot read the server's response to {method}: check that it runs the same release")
+        });
         Ok(answer?)
     }
 
@@ -216,8 +218,10 @@ impl Client {
         let mut response = Response::new(Bytes::new());
         *response.status_mut() = received.status();
         *response.headers_mut() = received.headers().clone();
-        *response.body_mut() =
-            received.bytes().await.with_context(|| format!("the response of {} is incomplete: try again", self.base))?;
+        *response.body_mut() = received
+            .bytes()
+            .await
+            .with_context(|| format!("the response of {} is incomplete: try again", self.base))?;
         Ok(response)
     }
 

@@ -34,8 +34,11 @@ impl ClientOptions {
         let mut options = HttpOptions { redirects: RedirectPolicy::Anywhere, ..HttpOptions::new(TIMEOUT) };
         if let Some(token) = &self.token {
             let value = header::HeaderValue::from_str(&format!("Bearer {}", token.expose()));
-            let mut value =
-                value.map_err(|_| anyhow!("--token contains characters that are not allowed in a token, such as a line break: copy it again"))?;
+            let mut value = value.map_err(|_| {
+                anyhow!(
+                    "--token contains characters that are not allowed in a token, such as a line break: copy it again"
+                )
+            })?;
             value.set_sensitive(true);
             options.headers.insert(header::AUTHORIZATION, value);
         }

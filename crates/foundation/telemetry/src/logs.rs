@@ -33,7 +33,9 @@ pub enum TelemetryError {
         format: String,
     },
     /// The OTLP exporter refused its endpoint.
-    #[error("tracing.otlp-endpoint {endpoint:?} cannot be used to export traces (expected a URL such as http://collector:4317)")]
+    #[error(
+        "tracing.otlp-endpoint {endpoint:?} cannot be used to export traces (expected a URL such as http://collector:4317)"
+    )]
     Endpoint {
         /// The configured value of `tracing.otlp-endpoint`.
         endpoint: String,

@@ -24,7 +24,7 @@ impl MemberId {
         let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > ID_BYTES_MAX || matches!(text, "." | "..") || !text.chars().all(good) {
             return Err(format!(
-                "member id {text:?} must consist of 1 to {ID_BYTES_MAX} letters, digits, '-', '_' or '.'"
+                "member id {text:?} must consist of 1 to {ID_BYTES_MAX} letters, digits, '-', '_' or '.', and must not be only one or two dots"
             ));
         }
         Ok(Self(text.to_owned()))

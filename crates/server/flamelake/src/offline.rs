@@ -144,7 +144,11 @@ async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Resu
         })?;
     }
     let failed = findings.iter().filter(|finding| finding.outcome.is_err()).count();
-    ensure!(failed == 0, "{failed} of {} checks failed: see docs/operations/storage.md for what the object store must support", findings.len());
+    ensure!(
+        failed == 0,
+        "{failed} of {} checks failed: see docs/operations/storage.md for what the object store must support",
+        findings.len()
+    );
     Ok(())
 }
 

@@ -49,7 +49,11 @@ impl DebugInfoUploads {
         tenant: &TenantId,
         request: v1::ShouldInitiateUploadRequest,
     ) -> Result<v1::ShouldInitiateUploadResponse, StatusError> {
-        let file = request.file.ok_or_else(|| StatusError::invalid_argument("the ShouldInitiateUpload request has no `file` field: set it to the metadata of the file to upload"))?;
+        let file = request.file.ok_or_else(|| {
+            StatusError::invalid_argument(
+                "the ShouldInitiateUpload request has no `file` field: set it to the metadata of the file to upload",
+            )
+        })?;
         let id = parse(&file.gnu_build_id)?;
         let texts = [&file.go_build_id, &file.otel_file_id, &file.name];
         if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX) {

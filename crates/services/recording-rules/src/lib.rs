@@ -93,7 +93,9 @@ pub enum RulesConfigError {
         url: String,
     },
     /// A header name or value is invalid.
-    #[error("the value of {key} is not valid in an HTTP header: check it for control characters and invalid header names")]
+    #[error(
+        "the value of {key} is not valid in an HTTP header: check it for control characters and invalid header names"
+    )]
     Header {
         /// The configuration key that sets the header.
         key: &'static str,

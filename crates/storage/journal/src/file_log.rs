@@ -91,7 +91,8 @@ impl FileLogStore {
             Err(TryLockError::WouldBlock) => return Err(JournalError::Locked { path }),
             Err(TryLockError::Error(error)) => return Err(JournalError::io("cannot lock", &path, error)),
         }
-        let shared = Shared { root: root.to_owned(), lock: Some(lock), file_bytes: bytes_per_file, clock, metrics, faults };
+        let shared =
+            Shared { root: root.to_owned(), lock: Some(lock), file_bytes: bytes_per_file, clock, metrics, faults };
         Ok(Self { shared: Arc::new(shared) })
     }
 }

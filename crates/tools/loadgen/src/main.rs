@@ -130,7 +130,7 @@ async fn query(
         }
     }
     for server in servers {
-        server.report_memory("resident memory after the questions", ServerProcess::resident_bytes)?;
+        server.report_memory("resident memory after the queries", ServerProcess::resident_bytes)?;
         server.report_memory("resident memory: peak with queries", ServerProcess::peak_bytes)?;
     }
     Ok(())

@@ -75,7 +75,9 @@ fn threads_ns(pid: u32) -> impl Iterator<Item = (OsString, u64)> {
 fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     let stat = read(pid, "stat")?;
     // Count fields from after the name in parentheses, because it can contain spaces. `utime` is field 14 and `stime` is field 15.
-    let (_, fields) = stat.rsplit_once(')').context("cannot measure CPU time: /proc/<pid>/stat has no process name in parentheses")?;
+    let (_, fields) = stat
+        .rsplit_once(')')
+        .context("cannot measure CPU time: /proc/<pid>/stat has no process name in parentheses")?;
     let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
     Ok(ticks as f64 / TICKS_PER_SECOND)
 }
@@ -86,8 +88,11 @@ fn status_bytes(pid: u32, key: &str) -> anyhow::Result<u64> {
         .lines()
         .find_map(|line| line.strip_prefix(key))
         .with_context(|| format!("cannot measure the memory of the server process {pid}, because it has exited"))?;
-    let kib: u64 =
-        line.split_whitespace().next().context("cannot measure memory use: a line in /proc/<pid>/status has no value")?.parse()?;
+    let kib: u64 = line
+        .split_whitespace()
+        .next()
+        .context("cannot measure memory use: a line in /proc/<pid>/status has no value")?
+        .parse()?;
     Ok(kib * 1024)
 }
 

@@ -169,7 +169,10 @@ fn self_values(answer: &[u8]) -> Result<BTreeMap<String, i64>, String> {
         if own != 0 {
             let name = usize::try_from(name).ok().and_then(|name| flamebearer.names.get(name));
             *self_values
-                .entry(name.ok_or("the flame graph in the query response is malformed: a node refers to a missing name")?.clone())
+                .entry(
+                    name.ok_or("the flame graph in the query response is malformed: a node refers to a missing name")?
+                        .clone(),
+                )
                 .or_default() += own;
         }
     }

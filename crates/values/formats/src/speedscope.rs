@@ -216,7 +216,9 @@ pub(crate) fn series(
     let file: File<'_> = serde_json::from_str(&text).map_err(not_speedscope)?;
     // Accept a file without `$schema`, because the earliest speedscope files lack that key.
     let Some(shared) = file.shared.filter(|_| file.schema.is_empty() || file.schema.contains("speedscope")) else {
-        return Err(FormatError::malformed(format!("not a speedscope file: $schema must be {SCHEMA}")));
+        let problem =
+            format!("not a speedscope file: $schema must be {SCHEMA}, and the key `shared` must list the frames");
+        return Err(FormatError::malformed(problem));
     };
     let (service, stated) = SuffixProfileType::split_suffix(&source.app.app);
     let mut groups: Vec<Vec<(Measure, &Profile<'_>)>> = Vec::new();

@@ -183,7 +183,10 @@ impl Upload {
         let files = if is_folder { list_files(argument)? } else { vec![argument.to_owned()] };
         if self.service.is_none() {
             let found = binaries::find(&files, is_folder);
-            ensure!(!found.is_empty(), "found no ELF file; uploading a source map needs --service and --service-version");
+            ensure!(
+                !found.is_empty(),
+                "found no ELF file; uploading a source map needs --service and --service-version"
+            );
             return Ok(found);
         }
         let root = if is_folder { argument } else { argument.parent().unwrap_or(argument) };

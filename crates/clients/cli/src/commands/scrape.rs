@@ -126,7 +126,10 @@ impl Scrape {
             lost == 0 || is_stopped,
             "some profiles were not stored: the server rejected them or could not be reached"
         );
-        ensure!(stored > 0 || is_stopped, "no target returned a profile: check that the programs run and serve net/http/pprof");
+        ensure!(
+            stored > 0 || is_stopped,
+            "no target returned a profile: check that the programs run and serve net/http/pprof"
+        );
         Ok(())
     }
 }

@@ -130,7 +130,9 @@ pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> R
         rows.add(stack, own, &[1])?;
     }
     if ids.is_empty() {
-        return Err(FormatError::malformed("not a Go text profile: it has neither a profile header nor a goroutine stack trace"));
+        return Err(FormatError::malformed(
+            "not a Go text profile: it has neither a profile header nor a goroutine stack trace",
+        ));
     }
     if repeated > 0 {
         skipped.report(format!(
