@@ -18,7 +18,7 @@ mod neighbours;
 mod checks;
 
 use anyhow::ensure;
-use flamelake_testkit::{iteration_count_for_test_mode, seed_for_test};
+use flamelake_testkit::{seed_for_test, test_iteration_count};
 use futures::{StreamExt as _, stream};
 
 use self::installation::Installation;
@@ -50,8 +50,7 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
 #[tokio::test]
 async fn any_sequence_of_an_operators_actions_agrees_with_the_model() -> anyhow::Result<()> {
     let first = seed_for_test("operators");
-    let count =
-        std::env::var("FLAMELAKE_STORIES").map_or(Ok(iteration_count_for_test_mode(3, 60)), |text| text.parse())?;
+    let count = std::env::var("FLAMELAKE_STORIES").map_or(Ok(test_iteration_count(3, 60)), |text| text.parse())?;
     let report = async |seed| {
         let mut played = Vec::new();
         let error = play(seed, &mut played).await.err()?;

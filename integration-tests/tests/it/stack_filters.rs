@@ -11,9 +11,7 @@ use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::{push, push_cpu};
 use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
-use flamelake_testkit::{
-    cargo_package_dir, iteration_count_for_test_mode, seeded_rng, shared_test_data_path_or_skip, tools,
-};
+use flamelake_testkit::{cargo_package_dir, seeded_rng, shared_test_data_path_or_skip, test_iteration_count, tools};
 use prost::Message as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
@@ -117,7 +115,7 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
             .flat_map(|name| name.split(|char: char| !char.is_ascii_alphabetic()))
             .filter(|word| word.len() > 2)
             .collect();
-        for round in 0..iteration_count_for_test_mode(6, 60) {
+        for round in 0..test_iteration_count(6, 60) {
             if round == 3 {
                 server.flush().await?;
             }

@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
-use flamelake_testkit::{ProfileBuilder, iteration_count_for_test_mode, seeded_rng};
+use flamelake_testkit::{ProfileBuilder, seeded_rng, test_iteration_count};
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -82,7 +82,7 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
         (r#"service_name="mixed""#, |it| it.service == "mixed"),
         (r#"pod=~"1|2""#, |it| [1, 2].contains(&it.pod)),
     ];
-    for _ in 0..iteration_count_for_test_mode(60, 600) {
+    for _ in 0..test_iteration_count(60, 600) {
         let mut reach =
             || [random.random_range(HOUR_MS..2 * HOUR_MS), HOUR_MS, DAY_MS / 2, 9 * DAY_MS][random.random_range(0..4)];
         let from_ms = midnight_ms - reach();
@@ -218,7 +218,7 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     servers[0].launch().await?;
     wait_until("sums", async || Ok(read(&servers[0], &all).await?["groups_found"] == 1)).await?;
 
-    for _ in 0..iteration_count_for_test_mode(80, 800) {
+    for _ in 0..test_iteration_count(80, 800) {
         let kind = [CPU, "level:cpu:nanoseconds:cpu:nanoseconds"].choose(random).context("type")?;
         let selector = ["", r#"service_name="steady""#, r#"service_name="mixed",route="save""#, r#"version="b""#]
             .choose(random)

@@ -5,7 +5,7 @@ use flamelake_analysis::compare::{Comparison, LanguageRuntimeActivity, ProfileCo
 use flamelake_analysis::kind::group_types_by_measurement;
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_runtime::boxed;
-use flamelake_wire::compare::{BaselineOrCandidateSelection, CompareRequest, TimeRange, TimestampOrTimeExpression};
+use flamelake_wire::compare::{CompareRequest, ComparisonSelection, TimeRange, TimestampOrTimeExpression};
 use reqwest::Method;
 use serde_json::json;
 
@@ -86,9 +86,9 @@ impl Client {
 
 /// Builds the part of the request that selects the baseline or the candidate. Times are sent as Unix milliseconds; the server infers that
 /// unit from their 13 digits.
-fn side(selector: &str, ranges: &[[i64; 2]]) -> BaselineOrCandidateSelection {
+fn side(selector: &str, ranges: &[[i64; 2]]) -> ComparisonSelection {
     let to_moments = |range: &[i64; 2]| range.map(|ms| TimestampOrTimeExpression::Text(ms.to_string()));
     let [from, until] = to_moments(ranges.first().unwrap_or(&[0; 2]));
     let more = ranges.iter().skip(1).map(to_moments).map(|[from, until]| TimeRange { from, until }).collect();
-    BaselineOrCandidateSelection { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
+    ComparisonSelection { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
 }

@@ -36,7 +36,7 @@ pub fn finding_page_url_parameters(finding: &Finding) -> [(&'static str, &str); 
 impl Client {
     /// Lists findings.
     #[boxed]
-    pub async fn findings(&self, request: &FindingsRequest) -> Result<FindingList, CallError> {
+    pub async fn list_findings(&self, request: &FindingsRequest) -> Result<FindingList, CallError> {
         let FindingsRequest { service, kind, all, limit } = request.clone();
         let state = if all { "all" } else { "open" }.to_owned();
         let limit = limit.clamp(1, FINDINGS_MAX).to_string();

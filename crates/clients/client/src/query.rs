@@ -138,7 +138,7 @@ impl QueryClient {
 
     /// Lists the profile types of the selected series that match `wanted_type`.
     #[boxed]
-    pub async fn profile_types_matching_wanted_type(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn matching_profile_types(&self) -> anyhow::Result<Vec<String>> {
         let types = self.profile_types_of_selector().await?;
         Ok(match self.wanted_type.as_deref() {
             None => types,

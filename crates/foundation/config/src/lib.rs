@@ -36,7 +36,7 @@ pub use limits::{Limits, LimitsSource, SHORTEST_PLAUSIBLE_RETENTION_PERIOD};
 pub use max_nodes::FlameGraphNodeLimit;
 pub use nearest::find_most_similar;
 pub use parse::ConfigValueType;
-pub use reference::{KeysToShow, render_config_as_yaml, render_config_help, render_config_reference_markdown};
+pub use reference::{ConfigOutputMode, render_config_as_yaml, render_config_help, render_config_reference_markdown};
 pub use relabel::BuiltInRelabelRulesPosition;
 pub use secret::{Secret, mask_url_credentials};
 pub use section::ConfigSection;

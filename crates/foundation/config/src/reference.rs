@@ -103,7 +103,7 @@ fn alias_text(alias: &str, spec: &ConfigKeySpec) -> String {
 
 /// Which configuration keys the YAML output contains, and whether it shows their resolved or their default values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeysToShow {
+pub enum ConfigOutputMode {
     /// All keys with their resolved values.
     All,
     /// Only the keys that differ from their default.
@@ -117,14 +117,14 @@ pub enum KeysToShow {
 pub fn render_config_as_yaml<S: ConfigSection>(
     section: &S,
     values: &ConfiguredValues,
-    keys_to_show: KeysToShow,
+    keys_to_show: ConfigOutputMode,
 ) -> String {
     let mut root = Mapping::new();
     for (spec, text) in S::keys().into_iter().zip(section.texts()) {
         let text = match keys_to_show {
-            KeysToShow::Defaults => spec.default.clone(),
-            KeysToShow::Diff if text == spec.default => continue,
-            KeysToShow::All | KeysToShow::Diff => {
+            ConfigOutputMode::Defaults => spec.default.clone(),
+            ConfigOutputMode::Diff if text == spec.default => continue,
+            ConfigOutputMode::All | ConfigOutputMode::Diff => {
                 values.template(spec.key).map_or_else(|| mask_url_credentials(&text), str::to_owned)
             }
         };

@@ -105,11 +105,7 @@ impl TenantLimits {
     }
 
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
-    pub fn validate_limit_from_admin_api(
-        &self,
-        limit_name: &str,
-        value_text: Option<&str>,
-    ) -> Result<&'static str, String> {
+    pub fn validate_api_limit(&self, limit_name: &str, value_text: Option<&str>) -> Result<&'static str, String> {
         let Some(spec) = NO_VALUES.spec_of(limit_name) else {
             let near = crate::find_most_similar(limit_name, NO_VALUES.key_specs().iter().map(|spec| spec.field));
             return Err(format!(
@@ -139,7 +135,7 @@ impl TenantLimits {
 
     /// Checks that a tenant's limits from the admin API are consistent with each other, before they are stored. For example,
     /// `hourly_retention_period` must not be shorter than `retention_period`. The error is a message for the user.
-    pub fn validate_limit_combination_from_admin_api(
+    pub fn validate_api_limit_combination(
         &self,
         tenant: &TenantId,
         values_by_limit_name: &BTreeMap<String, String>,
@@ -156,7 +152,7 @@ impl TenantLimits {
 
     /// Replaces the limits that were set for a tenant through the admin API. `values_by_limit_name` maps the names of limits to their
     /// values.
-    pub fn set_limits_from_admin_api(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
+    pub fn set_api_limits(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
         let Ok(tenant) = TenantId::parse(tenant) else { return };
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let before = if values_by_limit_name.is_empty() {

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use crate::{
-    ByteSize, CommandLineFlags, ConfigSection, ConfiguredValues, EnvVariableSource, KeysToShow, Limits, LimitsSource,
-    Secret, TenantLimits,
+    ByteSize, CommandLineFlags, ConfigOutputMode, ConfigSection, ConfiguredValues, EnvVariableSource, Limits,
+    LimitsSource, Secret, TenantLimits,
 };
 
 crate::section! {
@@ -119,7 +119,7 @@ fn maps_are_values_of_their_keys() {
     let text = r#"limits: {distributor_usage_groups: '{"checkout": "{service_name=\"checkout\"}"}'}"#;
     assert_eq!(load(text, &[]).unwrap().limits, load(dotted, &[]).unwrap().limits);
     let given = values(&format!("limits:\n{indented}"), &[]).unwrap();
-    let shown = crate::render_config_as_yaml(&oven, &given, KeysToShow::Diff);
+    let shown = crate::render_config_as_yaml(&oven, &given, ConfigOutputMode::Diff);
     assert_eq!(load(&shown, &[]).unwrap(), oven, "{shown}");
 
     let error = load("limits: {distributor_usage_groups: {checkout: 'no selector'}}", &[]).unwrap_err();
@@ -194,9 +194,12 @@ fn secrets_come_from_files_and_are_never_shown() {
     let oven = Oven::load(&mut values.clone()).unwrap();
     std::fs::remove_file(&folder).unwrap();
     assert_eq!(oven.door_code.expose(), "canary");
-    let shown =
-        [format!("{oven:?}"), format!("{values:?}"), crate::render_config_as_yaml(&oven, &values, KeysToShow::All)]
-            .concat();
+    let shown = [
+        format!("{oven:?}"),
+        format!("{values:?}"),
+        crate::render_config_as_yaml(&oven, &values, ConfigOutputMode::All),
+    ]
+    .concat();
     assert!(!shown.contains("canary"), "{shown}");
     assert!(shown.contains("********"));
 }
@@ -205,11 +208,14 @@ fn secrets_come_from_files_and_are_never_shown() {
 fn what_is_shown_can_be_given_again() {
     let given = values("oven: {bake_time: '${TIME}', dishes: [a, b], room: 1GiB}", &["--oven.fan-enabled"]).unwrap();
     let oven = Oven::load(&mut given.clone()).unwrap();
-    let diff = crate::render_config_as_yaml(&oven, &given, KeysToShow::Diff);
+    let diff = crate::render_config_as_yaml(&oven, &given, ConfigOutputMode::Diff);
     assert_eq!(diff, "oven:\n  bake-time: ${TIME}\n  room: 1GiB\n  fan-enabled: true\n  dishes:\n  - a\n  - b\n");
     assert_eq!(load(&diff, &[]).unwrap(), oven);
-    assert_eq!(load(&crate::render_config_as_yaml(&oven, &given, KeysToShow::All), &[]).unwrap(), oven);
-    assert_eq!(load(&crate::render_config_as_yaml(&oven, &given, KeysToShow::Defaults), &[]).unwrap(), Oven::default());
+    assert_eq!(load(&crate::render_config_as_yaml(&oven, &given, ConfigOutputMode::All), &[]).unwrap(), oven);
+    assert_eq!(
+        load(&crate::render_config_as_yaml(&oven, &given, ConfigOutputMode::Defaults), &[]).unwrap(),
+        Oven::default()
+    );
 }
 
 #[test]
@@ -276,10 +282,7 @@ fn a_second_retention_below_the_first_is_refused() {
     let limits = TenantLimits::open(Limits::default(), None).unwrap();
     let tenant = flamelake_model::TenantId::anonymous();
     let set = |text: &str| {
-        limits.validate_limit_combination_from_admin_api(
-            &tenant,
-            &[("hourly_retention_period".into(), text.into())].into(),
-        )
+        limits.validate_api_limit_combination(&tenant, &[("hourly_retention_period".into(), text.into())].into())
     };
     assert!(set("13d").is_err() && set("400d").is_ok());
 }

@@ -130,7 +130,7 @@ impl QueryMemoryBudget {
     }
 
     /// The number of query restarts, and the number of queries that failed for lack of memory.
-    pub fn restarted_and_refused_query_counts(&self) -> (u64, u64) {
+    pub fn restart_and_refusal_counts(&self) -> (u64, u64) {
         (self.restarts.load(Ordering::Relaxed), self.refusals.load(Ordering::Relaxed))
     }
 
@@ -168,7 +168,7 @@ impl QueryMemoryBudget {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
         let memory = QueryMemoryAccount(Some((Arc::clone(self), Arc::clone(&attempt))));
-        let output = attempt.dropped.run_until_cancelled(memory.charge_future_to_account(async { work().await })).await;
+        let output = attempt.dropped.run_until_cancelled(memory.charge_future(async { work().await })).await;
         attempt.is_done.store(output.is_some(), Ordering::Relaxed);
         output
     }
@@ -249,13 +249,13 @@ impl QueryMemoryBudget {
 
 impl QueryMemoryAccount {
     /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
-    /// do not inherit it; pass it on with [`charge_future_to_account`](Self::charge_future_to_account).
+    /// do not inherit it; pass it on with [`charge_future`](Self::charge_future).
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
     /// Runs `future` with this account as the [`current`](Self::current) one.
-    pub fn charge_future_to_account<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn charge_future<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 

@@ -11,7 +11,7 @@ mod source_maps;
 pub mod inquiry;
 pub mod meter;
 
-pub use self::derived::{BlockAboutToLoseProfiles, DerivedDataStore};
+pub use self::derived::{BlockLosingProfiles, DerivedDataStore};
 pub use self::ingester::{
     AppendFrame, AppendRequest, FlushedLogPosition, IngesterAdminApi, IngesterApi, IngesterAppendApi,
     IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForDeletes, IngestersForPushes,

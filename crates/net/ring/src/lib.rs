@@ -51,7 +51,7 @@ pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};
 pub use ring::{ForgetMemberOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, RingSnapshot};
-pub use spread::IngesterCountRule;
+pub use spread::IngesterShardingRule;
 pub use store::{
     LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreListing,
     MemberStoreRevision, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,

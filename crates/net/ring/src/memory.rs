@@ -81,7 +81,7 @@ impl InMemoryMemberStore {
     }
 
     /// Injects a fault: all keys and the revision are lost, as if the disk had failed.
-    pub fn simulate_loss_of_all_keys(&self) {
+    pub fn simulate_data_loss(&self) {
         self.edit(|keys| {
             *keys = Keys { generation: keys.generation + 1, leases_granted: keys.leases_granted, ..Keys::default() }
         });

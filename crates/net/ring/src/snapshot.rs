@@ -30,13 +30,13 @@ impl MemberStatus {
     }
 
     /// Whether the member can be given work: it is alive and `ACTIVE`, and its release is new enough to read the cluster's catalogs.
-    pub fn can_be_given_work(&self) -> bool {
+    pub fn accepts_work(&self) -> bool {
         self.healthy && self.member.state == MemberLifecycleState::Active && !self.is_outdated
     }
 
     /// Whether the member accepts new profiles.
     pub fn accepts_pushes(&self) -> bool {
-        self.can_be_given_work() && self.member.read_only_since_ms.is_none()
+        self.accepts_work() && self.member.read_only_since_ms.is_none()
     }
 }
 
@@ -97,7 +97,7 @@ impl RingSnapshot {
 
     /// The number of live, active members of a role. Cluster-wide quantities, such as a tenant's rate limit, are divided by this number.
     pub fn count_usable_members(&self, role: ClusterRole) -> usize {
-        self.members_with_role(role).filter(|seen| seen.can_be_given_work()).count()
+        self.members_with_role(role).filter(|seen| seen.accepts_work()).count()
     }
 
     /// Up to `count` ingesters that accept writes, in order of preference: the owner of the position `key` on the hash ring, then its
@@ -134,23 +134,18 @@ impl RingSnapshot {
 
     /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
     pub fn store_gateways_for_block(&self, block: Ulid, count: usize) -> Vec<Arc<ClusterMemberRecord>> {
-        self.gateways.neighbours(
-            &self.members,
-            HashRingPosition::for_block(block),
-            count,
-            MemberStatus::can_be_given_work,
-        )
+        self.gateways.neighbours(&self.members, HashRingPosition::for_block(block), count, MemberStatus::accepts_work)
     }
 
     /// The compactor that is responsible for a tenant.
     pub fn compactor_for_tenant(&self, tenant: &TenantId) -> Option<Arc<ClusterMemberRecord>> {
-        self.compactors.first(&self.members, HashRingPosition::for_tenant(tenant), MemberStatus::can_be_given_work)
+        self.compactors.first(&self.members, HashRingPosition::for_tenant(tenant), MemberStatus::accepts_work)
     }
 
     /// Returns the index of the member among the usable compactors, and the number of those compactors. `None` if the member is not one of
     /// them.
     pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<(usize, usize)> {
-        let mut usable = self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.can_be_given_work());
+        let mut usable = self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.accepts_work());
         Some((usable.position(|seen| seen.member.id == *id)?, self.count_usable_members(ClusterRole::Compactor)))
     }
 
@@ -168,7 +163,7 @@ impl RingSnapshot {
             (HashRingPosition::for_tenant_and_member(tenant, id.as_str()), id.clone())
         };
         self.members_with_role(ClusterRole::Querier)
-            .filter(|seen| seen.can_be_given_work())
+            .filter(|seen| seen.accepts_work())
             .max_by_key(wanted)
             .map(|seen| Arc::clone(&seen.member))
     }

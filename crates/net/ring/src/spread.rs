@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// A routing rule that spreads the profiles of one tenant or service over at least `shards` ingesters. It applies to profiles with
 /// timestamps between `from_s` and `until_s`. A published rule is never changed or withdrawn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct IngesterCountRule {
+pub struct IngesterShardingRule {
     /// Identifies the tenant or the service to which the rule applies, by its position on the hash ring
     /// ([`HashRingPosition`](crate::HashRingPosition)).
     pub key: u32,

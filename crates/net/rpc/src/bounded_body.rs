@@ -34,7 +34,7 @@ impl BodyBudget {
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
         let permit = OnceLock::new();
         let fault = OnceLock::new();
-        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.new_account_for_request(), permit, fault })
+        Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.new_account(), permit, fault })
     }
 }
 

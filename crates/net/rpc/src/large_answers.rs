@@ -48,7 +48,7 @@ pub async fn run_inline_if_small<T: Send + 'static>(
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     // The request's memory stays reserved until the work ends, even if the client has gone.
     let memory = RequestMemoryAccount::current();
-    flamelake_runtime::spawn_blocking(move || memory.set_current_for_closure(work))
+    flamelake_runtime::spawn_blocking(move || memory.sync_scope(work))
         .await
         .map_err(|error| StatusError::internal(format!("internal error: the response could not be encoded: {error}")))
 }

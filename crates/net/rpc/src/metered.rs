@@ -154,7 +154,7 @@ mod tests {
         };
         let body = Bytes::from(message.encode_to_vec());
         let pool = pool(1 << 20);
-        let memory = pool.new_account_for_request();
+        let memory = pool.new_account();
         let read: List = decode_within_memory_limit(body.clone(), &memory).unwrap();
         assert_eq!(read, message);
         assert!(body.as_ptr_range().contains(&read.raw[1].as_ptr()), "not copied");
@@ -169,8 +169,7 @@ mod tests {
         let one = |field: u8| [field << 3 | 2, 0].repeat(8 << 20);
         let nested = [&[0x0a, 0x80, 0x80, 0x80, 0x08][..], &one(1)].concat();
         for body in [one(1), one(2), nested] {
-            let error = decode_within_memory_limit::<List>(Bytes::from(body.clone()), &pool.new_account_for_request())
-                .unwrap_err();
+            let error = decode_within_memory_limit::<List>(Bytes::from(body.clone()), &pool.new_account()).unwrap_err();
             assert_eq!(error.code, ErrorCode::ResourceExhausted);
             assert!(error.message.contains("server.request-bodies-bytes-max"), "{}", error.message);
             let error =
@@ -183,7 +182,7 @@ mod tests {
     #[test]
     fn json_is_charged_by_its_values() {
         let pool = pool(32 << 20);
-        let charge = |body: &str| reserve_memory_for_json(body.as_bytes(), &pool.new_account_for_request(), STEP_BYTES);
+        let charge = |body: &str| reserve_memory_for_json(body.as_bytes(), &pool.new_account(), STEP_BYTES);
         charge(&format!(r#"{{"texts":["{}"]}}"#, "x".repeat(16 << 20))).unwrap();
         let error = charge(&format!(r#"{{"lists":[{}{{}}]}}"#, "{},".repeat(1 << 20))).unwrap_err();
         assert_eq!(error.code, ErrorCode::ResourceExhausted);

@@ -100,7 +100,7 @@ impl PeerChannels {
     }
 
     /// Closes the channels to all addresses for which `is_member` returns false, because their processes have left the cluster.
-    pub fn retain_channels_by_address(&self, is_member: impl Fn(&str) -> bool) {
+    pub fn retain_peers(&self, is_member: impl Fn(&str) -> bool) {
         self.channels.lock().retain(|address, _| is_member(address));
     }
 

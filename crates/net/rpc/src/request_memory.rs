@@ -35,7 +35,7 @@ impl RequestMemoryPool {
     }
 
     /// Creates an account that tracks the memory which one request reserves from this pool.
-    pub fn new_account_for_request(&self) -> RequestMemoryAccount {
+    pub fn new_account(&self) -> RequestMemoryAccount {
         let share = Share {
             pool: self.clone(),
             bytes: AtomicUsize::new(0),
@@ -123,12 +123,12 @@ impl RequestMemoryAccount {
     }
 
     /// Runs `future` with this account as the one that [`current`](Self::current) returns.
-    pub fn set_current_for_future<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
     /// Runs `work` with this account as the one that [`current`](Self::current) returns. Use it to continue a request on another thread.
-    pub fn set_current_for_closure<T>(self, work: impl FnOnce() -> T) -> T {
+    pub fn sync_scope<T>(self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self, work)
     }
 
@@ -142,7 +142,7 @@ impl RequestMemoryAccount {
     }
 
     /// Keeps `charge`, a reservation in the separate memory budget for queries, until the request is answered.
-    pub fn hold_query_memory(&self, charge: MemoryReservation) {
+    pub fn hold_query_reservation(&self, charge: MemoryReservation) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(charge);
         }
@@ -217,8 +217,8 @@ pub(crate) mod tests {
     #[test]
     fn what_never_fits_is_told_from_what_fits_later() {
         let pool = pool(100);
-        let first = pool.new_account_for_request();
-        let second = pool.new_account_for_request();
+        let first = pool.new_account();
+        let second = pool.new_account();
         first.reserve_bytes(60).unwrap();
         assert_eq!(second.reserve_bytes(60).unwrap_err().code, ErrorCode::Unavailable);
         assert_eq!(second.reserve_bytes(101).unwrap_err().code, ErrorCode::ResourceExhausted);
@@ -243,9 +243,9 @@ pub(crate) mod tests {
     #[expect(clippy::disallowed_methods, reason = "it must be another thread")]
     async fn work_finds_the_memory_of_its_request() {
         let pool = pool(10);
-        let taken = pool.new_account_for_request().set_current_for_future(async {
+        let taken = pool.new_account().scope(async {
             let memory = RequestMemoryAccount::current();
-            std::thread::spawn(|| memory.set_current_for_closure(|| RequestMemoryAccount::current().reserve_bytes(11)))
+            std::thread::spawn(|| memory.sync_scope(|| RequestMemoryAccount::current().reserve_bytes(11)))
                 .join()
                 .unwrap()
         });

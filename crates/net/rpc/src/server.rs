@@ -308,7 +308,7 @@ async fn serve(
         head.extensions.insert(caller);
     }
     let is_http1 = head.version < Version::HTTP_2;
-    let mut response = memory.set_current_for_future(site.routes.oneshot(Request::from_parts(head, body))).await?;
+    let mut response = memory.scope(site.routes.oneshot(Request::from_parts(head, body))).await?;
     if is_http1 && has_grpc_trailers(&response) {
         response.headers_mut().insert(header::TRAILER, GRPC_TRAILERS);
     }

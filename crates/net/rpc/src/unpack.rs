@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn unpacked_bytes_are_charged_once_and_exactly() {
         let pool = pool(2 << 20);
-        let memory = pool.new_account_for_request();
+        let memory = pool.new_account();
         assert_eq!(run(&gzip(&[7; 1 << 20]), 1 << 20, &memory).unwrap().len(), 1 << 20);
         assert_eq!(pool.used(), (1 << 20) + 1);
         assert_eq!(run(&gzip(&[7; 2 << 20]), 8 << 20, &memory), Err(ErrorCode::ResourceExhausted), "the pool");

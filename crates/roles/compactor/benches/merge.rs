@@ -65,7 +65,7 @@ fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
+    table.intern_profile_symbols(&frame.build(), &mut stacks);
     let mut random = StdRng::seed_from_u64(number);
     let series = (0..SERIES).map(|pod| series(pod, profiles, number, &stacks, &mut random)).collect();
     PartitionRows { service_name: format!("bench{service}"), symbols: Arc::new(table.snapshot()), series }

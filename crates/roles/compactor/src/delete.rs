@@ -79,7 +79,7 @@ impl Compactor {
 
     /// The status of a delete, or `None` if the id is unknown.
     #[boxed]
-    pub async fn status_of_delete_request(
+    pub async fn delete_request_status(
         &self,
         tenant: &TenantId,
         id: Ulid,

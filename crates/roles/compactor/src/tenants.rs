@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{BroadcastHandler, from_json, to_json};
+use flamelake_api::roles::inquiry::{BroadcastHandler, decode_broadcast_json, encode_broadcast_json};
 use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
@@ -74,12 +74,12 @@ impl Compactor {
 #[async_trait::async_trait]
 impl BroadcastHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let only_limited = from_json::<bool>(request)?;
+        let only_limited = decode_broadcast_json::<bool>(request)?;
         let mut sizes = self.agenda.sizes();
         sizes.retain(|(tenant, _)| {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
                 && self.deps.ownership.owns(tenant)
         });
-        Ok(to_json(&BTreeMap::from_iter(sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes)))))
+        Ok(encode_broadcast_json(&BTreeMap::from_iter(sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes)))))
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_wire::pushes::{ActiveCountWithLimit, IngestionCardinalityReport};
+use flamelake_wire::pushes::{CardinalityUsage, IngestionCardinalityReport};
 use serde::{Deserialize, Serialize};
 
 use crate::label_values::ValueSample;
@@ -41,8 +41,8 @@ pub(crate) fn merge_samples(
         .for_each(|(name, own)| values.entry(name).or_default().merge(&own));
     let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
     labels.sort_by_key(|label| std::cmp::Reverse(label.values));
-    let services = ActiveCountWithLimit { active: services, limit: limits[0] };
-    let series = ActiveCountWithLimit { active: series, limit: limits[1] };
+    let services = CardinalityUsage { active: services, limit: limits[0] };
+    let series = CardinalityUsage { active: series, limit: limits[1] };
     IngestionCardinalityReport { services, series, thread_series, empty_series, labels, distributors_missing }
 }
 

@@ -204,7 +204,7 @@ impl Pipeline<'_> {
         self.tally.bytes = content.size_bytes();
         let stats = match content {
             ProfileContent::Pprof(pprof) => self.decoder.decode(&pprof, bytes_max),
-            ProfileContent::Tables(tables) => self.decoder.load_tables(*tables, bytes_max),
+            ProfileContent::Tables(tables) => self.decoder.load_converted_profile(*tables, bytes_max),
         };
         let stats = stats.inspect_err(|error| {
             if matches!(error, DecodeError::TooLarge { .. }) {
@@ -441,7 +441,7 @@ impl Pipeline<'_> {
         id: ProfileId,
         samples: usize,
     ) -> Result<PreparedProfile, NotStored> {
-        let mut frames = self.decoder.into_profile_frames(split, id)?;
+        let mut frames = self.decoder.build_profile_frames(split, id)?;
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
             frames.iter_mut().for_each(|frame| version.write_into(frame));
         }

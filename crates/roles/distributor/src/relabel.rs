@@ -28,7 +28,7 @@ impl PushRules {
 
     /// Relabels a series. Returns `false` if a rule drops it.
     pub(crate) fn relabel_series(&self, labels: &mut Vec<(String, String)>) -> bool {
-        self.series.iter().all(|rules| rules.relabel_and_report_if_kept(labels))
+        self.series.iter().all(|rules| rules.apply(labels))
     }
 
     /// Whether the tenant has no rules for sample types.
@@ -42,7 +42,7 @@ impl PushRules {
         labels.retain(|(name, _)| name != label_name::SAMPLE_TYPE && name != label_name::SAMPLE_UNIT);
         labels.push((label_name::SAMPLE_TYPE.to_owned(), kind.to_owned()));
         labels.push((label_name::SAMPLE_UNIT.to_owned(), unit.to_owned()));
-        self.sample_types.relabel_and_report_if_kept(&mut labels)
+        self.sample_types.apply(&mut labels)
     }
 }
 

@@ -8,7 +8,9 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, Broadcaster, from_json, to_json};
+use flamelake_api::roles::inquiry::{
+    BroadcastHandler, BroadcastTopic, Broadcaster, decode_broadcast_json, encode_broadcast_json,
+};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, TenancyMode};
@@ -34,16 +36,18 @@ enum Report {
 impl BroadcastHandler for Distributor {
     /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (report, names): (Report, Vec<String>) = from_json(request)?;
+        let (report, names): (Report, Vec<String>) = decode_broadcast_json(request)?;
         let tenants = names.iter().flat_map(|name| TenantId::parse(name));
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
         Ok(match report {
             Report::Discarded => {
-                to_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant))))
+                encode_broadcast_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant))))
             }
-            Report::Costs => to_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)))),
-            Report::Cardinality => to_json(&Vec::from_iter(tenants.map(sample))),
+            Report::Costs => {
+                encode_broadcast_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant))))
+            }
+            Report::Cardinality => encode_broadcast_json(&Vec::from_iter(tenants.map(sample))),
         })
     }
 }
@@ -75,9 +79,11 @@ impl Reports {
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
-        let answers = self.members.ask_in_json(BroadcastTopic::Pushes, to_json(&(report, names))).await;
+        let answers = self.members.ask_in_json(BroadcastTopic::Pushes, encode_broadcast_json(&(report, names))).await;
         let encode = move || {
-            let parts = Vec::from_iter(answers.iter().filter_map(|(_, answer)| from_json(answer.as_ref().ok()?).ok()));
+            let parts = Vec::from_iter(
+                answers.iter().filter_map(|(_, answer)| decode_broadcast_json(answer.as_ref().ok()?).ok()),
+            );
             let missing = answers.len() - parts.len();
             Json(join(parts, missing)).into_response()
         };

@@ -64,7 +64,7 @@ async fn export(
     // Pass the account that tracks this request's memory use to the blocking thread, which does not inherit it.
     let memory = RequestMemoryAccount::current();
     let batch = flamelake_runtime::spawn_blocking(move || {
-        memory.set_current_for_closure(|| otlp::decode_batch(&request, is_newest, now_ns))
+        memory.sync_scope(|| otlp::decode_batch(&request, is_newest, now_ns))
     })
     .await;
     let batch = batch.map_err(|_| {

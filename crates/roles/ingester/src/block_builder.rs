@@ -57,14 +57,14 @@ impl BlockBuilder {
     }
 
     /// Returns the memory used by the rows that were added since the last call of
-    /// [`encode_and_drain_blocks`](Self::encode_and_drain_blocks).
+    /// [`drain_into_blocks`](Self::drain_into_blocks).
     pub fn buffered_bytes(&self) -> u64 {
         self.head.memory.used_bytes()
     }
 
     /// Encodes the rows that were added since the last call as blocks, and frees them. If an earlier call returned blocks, `state` must
     /// already record their log segments as stored.
-    pub fn encode_and_drain_blocks(
+    pub fn drain_into_blocks(
         &self,
         catalog: &CatalogStore,
         state: &CatalogState,

@@ -34,7 +34,7 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
             with_rows.push(log);
             continue;
         }
-        match epoch.delete_and_report_if_fully_removed().await {
+        match epoch.try_purge().await {
             Ok(true) => {
                 info!(log, "deleted an old write-ahead log whose rows are all in blocks");
                 shared.forget_old_log(&log);
@@ -81,7 +81,7 @@ pub(crate) async fn recover(
     let started = shared.clock.monotonic();
     let epochs = open_replayable_logs(logs, ingester, None).await?;
     if !epochs.is_empty() {
-        shared.catalog.record_write_ahead_log_exists();
+        shared.catalog.record_existing_write_ahead_log();
     }
     let mut existing_logs: BTreeSet<String> = epochs.iter().map(StoredLogReader::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);

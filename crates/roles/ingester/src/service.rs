@@ -119,7 +119,7 @@ impl Ingester {
     /// Recovers the write-ahead logs of all ingester ids other than `own_ingester_id`. Use it only on a server without a cluster. There,
     /// such logs were written by the same server under an earlier `ring.instance-id`.
     #[boxed]
-    pub async fn recover_logs_of_other_ingester_ids(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
+    pub async fn recover_other_ingesters(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
         for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own_ingester_id) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_dead_ingester(name).await?;
@@ -161,7 +161,7 @@ impl Ingester {
 
     /// Whether the log is on a local disk. If so, other ingesters cannot read this ingester's log, and it does not read their logs in the
     /// bucket.
-    pub fn is_write_ahead_log_on_local_disk(&self) -> bool {
+    pub fn is_log_on_local_disk(&self) -> bool {
         self.deps.logs.can_restart_epoch()
     }
 
@@ -200,7 +200,7 @@ impl IngesterQueryApi for Ingester {
     }
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
-        if self.is_write_ahead_log_on_local_disk() {
+        if self.is_log_on_local_disk() {
             let error = IngesterError::LogUnreachable { ingester: missing.to_owned() };
             return Err(StatusError::from_error_with_code(&error));
         }

@@ -14,11 +14,10 @@ mod side;
 mod slices;
 
 use flamelake_analysis::compare::{
-    Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions,
-    compare_profile_sets,
+    Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions, compare_profile_sets,
 };
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
-use flamelake_analysis::watch::{MeasuredResource, REGRESSION_HISTORY_MS};
+use flamelake_analysis::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
@@ -98,8 +97,7 @@ impl Querier {
             .first()
             .and_then(|id| MeasuredResource::from_profile_type(id))
             .filter(|it| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(it));
-        let mut setup =
-            ComparisonRequestProperties { unit, has_two_selections, cost, ..ComparisonRequestProperties::default() };
+        let mut setup = ComparisonContext { unit, has_two_selections, cost, ..ComparisonContext::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.typical_value_per_sample();
         let mut table = run_blocking(move || ComparisonTable::new(&[old, new], usual_sample)).await?;
@@ -128,7 +126,7 @@ impl Querier {
         if let Some(first) = inputs[0].first().filter(|_| is_release) {
             setup.history_seconds = Some(0.0);
             let history = [FunctionSeriesInput {
-                start: first.end - REGRESSION_HISTORY_MS,
+                start: first.end - REGRESSION_LOOKBACK_MS,
                 end: first.start - 1,
                 ..first.clone()
             }];

@@ -2,7 +2,7 @@
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
 use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, TimeSteps};
-use flamelake_model::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
+use flamelake_model::coverage::{PushSummaries, PushSummariesQuery};
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
@@ -85,12 +85,12 @@ impl Querier {
         input: &CoverageInput,
         cell_ms: i64,
         sample_labels: &mut SampleLabelNames,
-    ) -> Result<Vec<PushTimesAndSums>, StatusError> {
+    ) -> Result<Vec<PushSummaries>, StatusError> {
         for _ in 0..ROUNDS_MAX {
             let mut all = Vec::new();
             let mut new_labels = SampleLabelNames::default();
             for selection in &input.selections {
-                let query = PushTimesAndSumsQuery {
+                let query = PushSummariesQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
                     // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored.
@@ -100,7 +100,7 @@ impl Querier {
                     sample_labels: sample_labels.clone(),
                     may_pool: input.may_pool,
                 };
-                let mut answer: PushTimesAndSums = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                let mut answer: PushSummaries = self.execute(caller, PartialQuery::Coverage(query)).await?;
                 new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
                 all.push(answer);
             }

@@ -12,7 +12,7 @@ use flamelake_analysis::finding::{Finding, FindingKind, Release};
 use flamelake_analysis::overview::level::UsualTimeSeriesLevel;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic, measurement_display_name};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostOfMeasurement, EndpointOrPodCosts, InvestigationHint, MeasurementOverview, ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, InvestigationHint, MeasurementOverview, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::LabelGroupRow;
@@ -45,8 +45,8 @@ pub type ServiceFindingsCallback = Arc<
 struct Section {
     overview: MeasurementOverview,
     change: Option<InvestigationHint>,
-    endpoints: Vec<(String, EndpointOrPodCostOfMeasurement)>,
-    pods: Vec<(String, EndpointOrPodCostOfMeasurement)>,
+    endpoints: Vec<(String, EndpointOrPodCostShare)>,
+    pods: Vec<(String, EndpointOrPodCostShare)>,
     notes: Vec<QueryResultCaveat>,
     measured: Measurement,
 }
@@ -208,20 +208,18 @@ fn list_costs(
     source: &KindProfiles<'_>,
     label: &str,
     groups: Vec<LabelGroupRow>,
-) -> Vec<(String, EndpointOrPodCostOfMeasurement)> {
+) -> Vec<(String, EndpointOrPodCostShare)> {
     let cost = |group: LabelGroupRow| {
         let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
         let to = source.with_label(label, &value).destination();
-        Some((value, EndpointOrPodCostOfMeasurement { text: group.reading.text, share: group.share, to }))
+        Some((value, EndpointOrPodCostShare { text: group.reading.text, share: group.share, to }))
     };
     groups.into_iter().filter_map(cost).collect()
 }
 
 /// Keeps the endpoints or pods with the largest share in any kind of measurement. CPU time alone would miss an endpoint that only waits.
-fn rank_values<'a>(
-    costs: impl Iterator<Item = &'a (String, EndpointOrPodCostOfMeasurement)>,
-) -> Vec<EndpointOrPodCosts> {
-    let mut by_value = BTreeMap::<&String, Vec<EndpointOrPodCostOfMeasurement>>::new();
+fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, EndpointOrPodCostShare)>) -> Vec<EndpointOrPodCosts> {
+    let mut by_value = BTreeMap::<&String, Vec<EndpointOrPodCostShare>>::new();
     for (value, cost) in costs {
         by_value.entry(value).or_default().push(cost.clone());
     }

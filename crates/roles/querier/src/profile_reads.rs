@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
-use flamelake_model::coverage::PushTimesAndSums;
+use flamelake_model::coverage::PushSummaries;
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -45,14 +45,14 @@ impl ProfileQueryRunner for Querier {
         mut selection: ProfileSelectionCriteria,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(PushTimesAndSums, SampleLabelNames), StatusError> {
+    ) -> Result<(PushSummaries, SampleLabelNames), StatusError> {
         let caller = Caller::new(std::slice::from_ref(tenant), true);
         self.exclude_sums(&caller, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
         let mut sample_labels = SampleLabelNames::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
-        Ok((parts.pop().unwrap_or_else(|| PushTimesAndSums::new(cell_ms)), sample_labels))
+        Ok((parts.pop().unwrap_or_else(|| PushSummaries::new(cell_ms)), sample_labels))
     }
 }
 

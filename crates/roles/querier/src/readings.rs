@@ -182,7 +182,7 @@ fn with_groups(
     if input.has(OptionalReportPart::Sums) {
         report.sums = totals.sample_sums_by_time_step(None);
     }
-    let mut groups = totals.groups(group_by);
+    let mut groups = totals.rows_by_label_group(group_by);
     report.groups_found = groups.len();
     groups.truncate(input.limit);
     check_values(groups.len(), "groups", report.timestamps.len())?;

@@ -25,7 +25,7 @@ use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::MatchOp;
-use flamelake_model::top_k::{CallTreeSet, GlobalTopK, HeaviestNodesRequest};
+use flamelake_model::top_k::{CallTreeSet, GlobalTopKTree, HeaviestNodesRequest};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
@@ -308,7 +308,7 @@ impl<'a> ResolvedSelection<'a> {
             let query = PartialQuery::FunctionSums { selection, filter, functions: functions.clone() };
             let part: SelfAndTotalByFunction = self.querier.execute(self.caller, query).await?;
             let add = move |table: &mut FunctionCostTable| {
-                table.add_function_sums(&part, factor);
+                table.add_function_costs(&part, factor);
                 table.memory_bytes()
             };
             table = add_charged(table, &mut charge, add).await?;
@@ -333,7 +333,7 @@ impl<'a> ResolvedSelection<'a> {
             .zip(weights)
             .map(|(group, weight)| (group.selection.clone(), group.filter.clone(), weight));
         let is_weighted = factors.len() > 1;
-        let draw = move |top_k: GlobalTopK<1>| {
+        let draw = move |top_k: GlobalTopKTree<1>| {
             let drawn = tree_view_to_flame_graph(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
             if is_weighted { scale_down_for_javascript(drawn) } else { drawn }
         };

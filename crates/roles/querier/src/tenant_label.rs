@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use flamelake_model::coverage::GroupByValues;
 use flamelake_model::label_name::TENANT_ID;
-use flamelake_model::process::hash_tenant_for_process_fingerprint;
+use flamelake_model::process::tenant_fingerprint;
 use flamelake_model::query::{PartialQuery, PartialResult};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
@@ -42,7 +42,7 @@ impl<'a> TenantQuery<'a> {
             let ranges = &mut Arc::make_mut(filter).ranges;
             *ranges = std::mem::take(ranges)
                 .into_iter()
-                .map(|(process, own)| (process ^ hash_tenant_for_process_fingerprint(tenant.as_str()), own))
+                .map(|(process, own)| (process ^ tenant_fingerprint(tenant.as_str()), own))
                 .collect();
         }
         // Ingesters and store-gateways do not store the label `__tenant_id__`, so ask them for the service name instead. Every series has a

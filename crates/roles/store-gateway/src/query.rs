@@ -149,7 +149,7 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
             && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = QueryMemoryAccount::current().charge_future_to_account(read.clone().execute_all(block));
+            let read = QueryMemoryAccount::current().charge_future(read.clone().execute_all(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
@@ -387,9 +387,8 @@ async fn execute_plan(
         });
         // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
-        let mut others: JoinSet<_> = shares
-            .map(|share| QueryMemoryAccount::current().charge_future_to_account(share).in_current_span())
-            .collect();
+        let mut others: JoinSet<_> =
+            shares.map(|share| QueryMemoryAccount::current().charge_future(share).in_current_span()).collect();
         if let Some(first) = first {
             answers.append(first.await?);
         }
@@ -417,7 +416,7 @@ async fn execute_partitions(
         let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {
-            let step = samples.partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
+            let step = samples.partitions_within_fetch_limit(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch_uncached_samples(&reader, step).boxed().await?;
             let some = PartitionSubsetView::new(&reader, step);
             let source = SymbolisedProfileSource::new(&some, &read.names, &read.results);

@@ -204,7 +204,7 @@ impl Run<'_> {
         let mut tenants = BTreeSet::from_iter(self.request.storage.catalog.tenants().await?);
         tenants.extend(self.spool.tenants().cloned());
         tenants.retain(|tenant| {
-            self.request.covers(tenant.as_str()) && !self.directory.tenant_settings(tenant).is_erased()
+            self.request.covers(tenant.as_str()) && !self.directory.tenant_settings(tenant).has_erasure_begun()
         });
         Ok(tenants)
     }
@@ -274,7 +274,7 @@ impl Run<'_> {
                 "{tenant}: the tenant was erased, and is removed from the backup when its older snapshots expire"
             ));
             manifest.tenants.remove(tenant.as_str());
-            manifest.erased.insert(tenant.to_string(), part.settings.count_earlier_tenants_with_same_name());
+            manifest.erased.insert(tenant.to_string(), part.settings.name_reuse_count());
         } else if is_covered {
             // The storage may have lost the tenant by accident, so keep the tenant's backup.
             report.note(format!("{tenant}: the storage no longer has this tenant, so its last backup is kept"));
@@ -288,9 +288,8 @@ impl Run<'_> {
 
     fn was_erased(&self, tenant: &TenantId, part: &Part) -> bool {
         let now = self.directory.tenant_settings(tenant);
-        let life = part.settings.count_earlier_tenants_with_same_name();
-        now.count_earlier_tenants_with_same_name() > life
-            || (now.count_earlier_tenants_with_same_name() == life && now.is_erased())
+        let life = part.settings.name_reuse_count();
+        now.name_reuse_count() > life || (now.name_reuse_count() == life && now.has_erasure_begun())
     }
 
     /// Returns for how many milliseconds the backup keeps old copies of `owner`. `owner` is a tenant's name, or `@directory` for the list
@@ -314,7 +313,8 @@ impl Run<'_> {
         manifest.failures.keys().for_each(|owner| outcomes.add_failure(owner));
         let known = self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned());
         let has_left = |tenant: &TenantId| {
-            let is_erased = self.directory.tenant_settings(tenant).is_erased() || !self.request.covers(tenant.as_str());
+            let is_erased =
+                self.directory.tenant_settings(tenant).has_erasure_begun() || !self.request.covers(tenant.as_str());
             is_erased && !manifest.tenants.contains_key(tenant.as_str())
         };
         outcomes.erased = known.filter(has_left).collect();

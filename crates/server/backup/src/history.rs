@@ -119,14 +119,11 @@ impl<'a> History<'a> {
     /// explains how to select each one with `--at`.
     pub(crate) fn describe_lives(&self, tenant: &str) -> Option<String> {
         let versions = self.list_versions(tenant);
-        let lives = versions.chunk_by(|a, b| {
-            a.part.settings.count_earlier_tenants_with_same_name()
-                == b.part.settings.count_earlier_tenants_with_same_name()
-        });
+        let lives = versions.chunk_by(|a, b| a.part.settings.name_reuse_count() == b.part.settings.name_reuse_count());
         let describe = |version: &PartVersion<'_>| {
             format!(
                 "life {} with --at {}",
-                version.part.settings.count_earlier_tenants_with_same_name(),
+                version.part.settings.name_reuse_count(),
                 format_timestamp(version.date().at_ms)
             )
         };

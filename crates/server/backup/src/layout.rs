@@ -69,7 +69,7 @@ impl DataLocation {
         };
         for _ in 0..ATTEMPTS_MAX {
             let before = self.list_deletes(tenant).await?;
-            let (state, kept) = self.catalog.read_state_with_in_memory_repair(tenant).await?;
+            let (state, kept) = self.catalog.preview_repaired_state(tenant).await?;
             let deletes = self.list_deletes(tenant).await?;
             if count_steps(&before) == count_steps(&deletes) {
                 for (block, reason) in kept {
@@ -82,7 +82,7 @@ impl DataLocation {
     }
 
     pub(crate) async fn list_deletes(&self, tenant: &TenantId) -> anyhow::Result<Vec<StoredObjectMetadata>> {
-        Ok(self.bucket.list(&delete_objects::deletes_folder(tenant)).await?)
+        Ok(self.bucket.list(&delete_objects::delete_requests_folder(tenant)).await?)
     }
 
     /// Lists the documents other than deletes: settings, rules, findings, uploaded files and symbols.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
 use flamelake_admin::TenantSettings;
-use flamelake_block::meta::{add_checksum_to_json, has_valid_checksum};
+use flamelake_block::meta::{add_checksum_to_json, has_valid_json_checksum};
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StoredObjectMetadata};
@@ -93,7 +93,7 @@ impl Manifest {
         let key = &entry.key;
         let bytes = bucket.get(key).await?;
         ensure!(
-            has_valid_checksum(&bytes) == Some(true),
+            has_valid_json_checksum(&bytes) == Some(true),
             DamagedObject(format!("{key}: the checksum differs from the recorded value"))
         );
         let known = serde_json::from_slice::<Self>(&bytes).ok().filter(|manifest| manifest.format == FORMAT);

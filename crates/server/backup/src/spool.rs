@@ -132,7 +132,7 @@ impl Spool {
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let store = async |builder: &BlockBuilder, state: &mut CatalogState| {
-            for block in builder.encode_and_drain_blocks(&target.catalog, state)? {
+            for block in builder.drain_into_blocks(&target.catalog, state)? {
                 for (name, bytes) in block.files {
                     let key = format!("{}{name}", block_folder(tenant, block.meta.ulid));
                     put(&target.bucket, &key, bytes, report).await?;

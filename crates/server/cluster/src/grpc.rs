@@ -44,6 +44,6 @@ impl MemberConnector for GrpcMemberConnector {
     }
 
     fn keep_only(&self, is_member: &dyn Fn(&str) -> bool) {
-        self.0.retain_channels_by_address(is_member);
+        self.0.retain_peers(is_member);
     }
 }

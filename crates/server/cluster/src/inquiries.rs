@@ -80,7 +80,7 @@ impl Broadcaster for RingBroadcaster {
         };
         let snapshot = self.ring.snapshot();
         let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
-        self.peers.retain_channels_by_address(|address| others.iter().any(|member| member.address == address));
+        self.peers.retain_peers(|address| others.iter().any(|member| member.address == address));
         others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
         let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));
         let (own, answers) = futures::join!(self.answer(topic as u32, &request), calls);

@@ -98,11 +98,11 @@ impl RingMembers {
 
     /// Whether the cluster can assign work to this process: it is alive and `ACTIVE`, and can read the current storage format.
     pub fn can_be_assigned_work(&self) -> bool {
-        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.can_be_given_work())
+        self.ring.snapshot().members().iter().any(|seen| seen.member.id == self.own && seen.accepts_work())
     }
 
     /// Whether this process merges the tenant's blocks. While the ring changes, this may be true in two processes.
-    pub fn merges_blocks_of(&self, tenant: &TenantId) -> bool {
+    pub fn is_compactor_for(&self, tenant: &TenantId) -> bool {
         self.ring.snapshot().compactor_for_tenant(tenant).is_some_and(|member| member.id == self.own)
     }
 
@@ -323,7 +323,7 @@ impl StoreGatewayLocator for RingMembers {
     }
 
     async fn wait_until_readable(&self) {
-        self.until_any(ClusterRole::StoreGateway, MemberStatus::can_be_given_work).await;
+        self.until_any(ClusterRole::StoreGateway, MemberStatus::accepts_work).await;
     }
 
     async fn ping(&self, name: &str) {

@@ -91,7 +91,7 @@ impl Recoverer {
         let is_member =
             |name: &str| MemberId::parse(name).is_ok_and(|id| id == self.own || snapshot.get(&id).is_some());
         for name in orphans.due(found.into_iter().filter(|name| !is_member(name)).collect()) {
-            if !self.ingester.is_write_ahead_log_on_local_disk() && !self.is_chosen_to_recover(&name) {
+            if !self.ingester.is_log_on_local_disk() && !self.is_chosen_to_recover(&name) {
                 continue;
             }
             match self.ingester.recover_dead_ingester(&name).await {

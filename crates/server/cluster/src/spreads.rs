@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_ring::IngesterCountRule;
+use flamelake_ring::IngesterShardingRule;
 
 /// A newly published number of ingesters for a service takes effect after this many seconds, so that all distributors have received it by
 /// then.
@@ -18,17 +18,17 @@ const PERIOD_S: i64 = 3600;
 /// The number of ingesters for a service changes over time. A profile whose timestamp is within this many seconds of now is routed by the
 /// number that applied at that timestamp. Other profiles use the current number, so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
-/// Maximum number of `IngesterCountRule` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
+/// Maximum number of `IngesterShardingRule` entries that one distributor publishes. They then take about 600 kB of its record in etcd.
 const STATED_MAX: usize = 8192;
 
-/// The `IngesterCountRule` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during
+/// The `IngesterShardingRule` entries that one distributor knows and publishes. Each states over how many ingesters a service is spread during
 /// a period. All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
     /// The entries that distributors have published in etcd, each with a number of ingesters for a service. Routing uses only published
     /// entries, so that all distributors agree.
-    known: BTreeSet<IngesterCountRule>,
-    own: BTreeSet<IngesterCountRule>,
+    known: BTreeSet<IngesterShardingRule>,
+    own: BTreeSet<IngesterShardingRule>,
     /// The numbers of ingesters that this distributor needs but has not published yet, by the routing hash of the tenant and service.
     wanted: BTreeMap<u32, u32>,
 }
@@ -45,7 +45,7 @@ impl Spreads {
     /// Records that this distributor needs to spread a service over `shards` ingesters. `key` is the routing hash of the tenant and
     /// service. Returns true if the distributor must publish this number, because the published numbers are too low or expire soon.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
-        let suffices = |spread: &IngesterCountRule| {
+        let suffices = |spread: &IngesterShardingRule| {
             spread.shards >= shards
                 && spread.from_s < now_s + OWN_TIME_WITHIN_S
                 && spread.until_s > now_s + PERIOD_S / 2
@@ -59,14 +59,18 @@ impl Spreads {
 
     /// Updates which numbers of ingesters apply to each service. It adds the entries that all distributors have published in etcd
     /// (`in_ring`), and drops expired entries. Returns the entries that this distributor must publish.
-    pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<IngesterCountRule>, now_s: i64) -> Vec<IngesterCountRule> {
+    pub(crate) fn exchange(
+        &mut self,
+        in_ring: &BTreeSet<IngesterShardingRule>,
+        now_s: i64,
+    ) -> Vec<IngesterShardingRule> {
         self.known.extend(in_ring);
         for spreads in [&mut self.known, &mut self.own] {
             spreads.retain(|spread| spread.until_s + OWN_TIME_WITHIN_S > now_s);
         }
         let from_s = now_s + LEAD_S;
         let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
-        let new = std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| IngesterCountRule {
+        let new = std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| IngesterShardingRule {
             key,
             shards,
             from_s,
@@ -80,9 +84,9 @@ impl Spreads {
     }
 }
 
-fn of_key(spreads: &BTreeSet<IngesterCountRule>, key: u32) -> impl Iterator<Item = &IngesterCountRule> {
+fn of_key(spreads: &BTreeSet<IngesterShardingRule>, key: u32) -> impl Iterator<Item = &IngesterShardingRule> {
     spreads
-        .range(IngesterCountRule { key, ..IngesterCountRule::default() }..)
+        .range(IngesterShardingRule { key, ..IngesterShardingRule::default() }..)
         .take_while(move |spread| spread.key == key)
 }
 

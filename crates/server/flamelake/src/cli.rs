@@ -7,8 +7,8 @@ use flamelake_cli::sql::SQL_COMMAND_HELP as USAGE_OF_SQL;
 use flamelake_cli::terminal::print_to_stdout;
 use flamelake_cli::{CliCommand, ErrorWithExitCode};
 use flamelake_config::{
-    CommandLineFlags, ConfigError, ConfigSection, ConfiguredValues, EnvVariableSource, KeysToShow, find_most_similar,
-    render_config_as_yaml, render_config_reference_markdown,
+    CommandLineFlags, ConfigError, ConfigOutputMode, ConfigSection, ConfiguredValues, EnvVariableSource,
+    find_most_similar, render_config_as_yaml, render_config_reference_markdown,
 };
 use flamelake_telemetry::BuildInfo;
 
@@ -89,7 +89,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if show_only {
         memory::derive(&mut settings, &values);
         crate::retention_size::derive(&mut settings, &values);
-        return print_to_stdout(&render_config_as_yaml(&settings, &values, KeysToShow::All));
+        return print_to_stdout(&render_config_as_yaml(&settings, &values, ConfigOutputMode::All));
     }
     if check_only.is_some() {
         for warning in runtime(1)?.block_on(async { check::check_settings(&settings, &values) })? {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use flamelake_auth::AccessGuard;
 use flamelake_cluster::{Cluster, ProcessLifecycle};
-use flamelake_config::{ConfiguredValues, KeysToShow, render_config_as_yaml};
+use flamelake_config::{ConfigOutputMode, ConfiguredValues, render_config_as_yaml};
 use flamelake_rpc::ServiceHealth;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::{Readiness, inject_task_panic, wait_for_sigterm_or_sigint};
@@ -202,9 +202,9 @@ impl State {
 
 fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &ConfiguredValues) -> ConfigTexts {
     ConfigTexts {
-        all: render_config_as_yaml(settings, values, KeysToShow::All),
-        diff: render_config_as_yaml(given, values, KeysToShow::Diff),
-        defaults: render_config_as_yaml(settings, values, KeysToShow::Defaults),
+        all: render_config_as_yaml(settings, values, ConfigOutputMode::All),
+        diff: render_config_as_yaml(given, values, ConfigOutputMode::Diff),
+        defaults: render_config_as_yaml(settings, values, ConfigOutputMode::Defaults),
     }
 }
 

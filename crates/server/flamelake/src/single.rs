@@ -89,7 +89,7 @@ impl Takeover {
         // its write-ahead log. That does not work if the takeover happened before this server's log existed.
         self.ownership.confirm().await?;
         ingester
-            .recover_logs_of_other_ingester_ids(name)
+            .recover_other_ingesters(name)
             .await
             .context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
         if self.has_earlier_disks {

@@ -54,7 +54,7 @@ struct Owners(BTreeMap<MemberId, Vec<u32>>);
 
 impl Owners {
     fn of(ring: &RingSnapshot) -> Self {
-        let usable = ring.members_with_role(ClusterRole::StoreGateway).filter(|seen| seen.can_be_given_work());
+        let usable = ring.members_with_role(ClusterRole::StoreGateway).filter(|seen| seen.accepts_work());
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 

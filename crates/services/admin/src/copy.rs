@@ -53,8 +53,7 @@ impl TenantDirectoryCopy {
     /// Whether the tenant's data was erased after `earlier_settings` was read.
     pub fn was_erased_since(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
         let now = self.tenant_settings(tenant);
-        now.is_erased()
-            || now.count_earlier_tenants_with_same_name() != earlier_settings.count_earlier_tenants_with_same_name()
+        now.has_erasure_begun() || now.name_reuse_count() != earlier_settings.name_reuse_count()
     }
 
     /// Whether any unrevoked token lists the tenant.
@@ -109,9 +108,7 @@ impl TenantDirectoryCopy {
 
     /// Replaces a tenant's record with a newer one.
     pub fn set_tenant_settings(&mut self, tenant: &TenantId, settings: &TenantSettings) {
-        if self.tenant_settings(tenant).count_earlier_tenants_with_same_name()
-            != settings.count_earlier_tenants_with_same_name()
-        {
+        if self.tenant_settings(tenant).name_reuse_count() != settings.name_reuse_count() {
             // The tenant was erased and its name was reused by a new tenant, so drop the tokens of the earlier one.
             self.drop_tokens_of(tenant);
         }
@@ -124,8 +121,8 @@ impl TenantDirectoryCopy {
     /// earlier tenants with the same name.
     pub fn mark_tenant_erased(&mut self, tenant: &TenantId, life_number: u64) {
         let known = self.tenant_settings(tenant);
-        if known.count_earlier_tenants_with_same_name() < life_number
-            || (known.count_earlier_tenants_with_same_name() == life_number && !known.is_erased())
+        if known.name_reuse_count() < life_number
+            || (known.name_reuse_count() == life_number && !known.has_erasure_begun())
         {
             self.drop_tokens_of(tenant);
             let record = TenantRecord { life: life_number, state: TenantState::Removed, ..TenantRecord::default() };

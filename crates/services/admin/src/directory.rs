@@ -210,7 +210,7 @@ impl TenantDirectory {
             .tenants
             .extract_if(.., |name, _| !records.tenants.contains_key(name))
             .take(if is_snapshot { usize::MAX } else { 0 });
-        gone.for_each(|(name, _)| self.limits.set_limits_from_admin_api(&name, &TenantRecord::default().limits));
+        gone.for_each(|(name, _)| self.limits.set_api_limits(&name, &TenantRecord::default().limits));
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
@@ -224,7 +224,7 @@ impl TenantDirectory {
                 self.limits
                     .lives()
                     .set_life_number(&tenant, record.life + u64::from(record.state == TenantState::Removed));
-                self.limits.set_limits_from_admin_api(&name, &record.limits);
+                self.limits.set_api_limits(&name, &record.limits);
             }
             state.records.tenants.insert(name, record);
         }

@@ -32,7 +32,7 @@ mod restore;
 pub use copy::TenantDirectoryCopy;
 pub use directory::TenantDirectory;
 pub use records::RestoreOrigin;
-pub use restore::{PrepareTargetTenantRequest, RestoreTargetDirectory};
+pub use restore::{PrepareTargetTenantRequest, RestoreTargetTenants};
 pub use rewind::TenantDirectoryRollback;
 pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, from_json, to_json};
+use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, decode_broadcast_json, encode_broadcast_json};
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
@@ -39,20 +39,24 @@ pub(crate) enum MemberRequest {
 impl BroadcastHandler for AdminService {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let directory = &self.deps.directory;
-        Ok(match from_json(request)? {
-            MemberRequest::CatchUp(version) => to_json(&self.catch_up(version).await?),
+        Ok(match decode_broadcast_json(request)? {
+            MemberRequest::CatchUp(version) => encode_broadcast_json(&self.catch_up(version).await?),
             MemberRequest::Snapshot(known) => {
                 directory.state.read().check()?;
-                to_json(&(directory.version() > known).then(|| directory.snapshot()))
+                encode_broadcast_json(&(directory.version() > known).then(|| directory.snapshot()))
             }
-            MemberRequest::Meters(tenant) => to_json(&(&self.run_id, self.read_own_meters(tenant.as_deref()))),
-            MemberRequest::TokenUses => to_json(&directory.visits.lock().list_uses()),
-            MemberRequest::RefusedSenders => to_json(&directory.visits.lock().list_refused(self.now_ms())),
+            MemberRequest::Meters(tenant) => {
+                encode_broadcast_json(&(&self.run_id, self.read_own_meters(tenant.as_deref())))
+            }
+            MemberRequest::TokenUses => encode_broadcast_json(&directory.visits.lock().list_uses()),
+            MemberRequest::RefusedSenders => {
+                encode_broadcast_json(&directory.visits.lock().list_refused(self.now_ms()))
+            }
             MemberRequest::Health => {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
                 let version = BuildInfo::current().to_string();
                 let runbook = DIRECTORY_RUNBOOK.to_owned();
-                to_json(&ClusterMemberHealth {
+                encode_broadcast_json(&ClusterMemberHealth {
                     version,
                     directory_version: directory.version(),
                     problem,
@@ -60,7 +64,9 @@ impl BroadcastHandler for AdminService {
                     knows_lives: true,
                 })
             }
-            MemberRequest::Forget(tenant) => to_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?),
+            MemberRequest::Forget(tenant) => {
+                encode_broadcast_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?)
+            }
         })
     }
 }

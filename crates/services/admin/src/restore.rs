@@ -26,7 +26,7 @@ const READING_TIME: Duration = Duration::from_secs(2);
 
 /// The tenants and tokens of the storage into which profiles are being restored.
 #[derive(Debug)]
-pub struct RestoreTargetDirectory {
+pub struct RestoreTargetTenants {
     directory: Arc<TenantDirectory>,
     /// When the tenants and tokens were last changed, in Unix milliseconds. Servers must have read that change before restored blocks
     /// appear.
@@ -56,7 +56,7 @@ pub struct PrepareTargetTenantRequest<'a> {
     pub action: String,
 }
 
-impl RestoreTargetDirectory {
+impl RestoreTargetTenants {
     /// Reads the tenants and tokens in `bucket`. Fails if they are damaged.
     #[boxed]
     pub async fn open(bucket: &Bucket, clock: &SharedClock) -> Result<Self, StatusError> {

@@ -30,7 +30,7 @@ pub struct TenantDirectoryRollback<'a> {
 
 impl TenantDirectoryRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn restored_directory(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
+    pub fn restored_tenants_and_tokens(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {
@@ -41,8 +41,8 @@ impl TenantDirectoryRollback<'_> {
                 // A record with a key such as `acme@0` describes an erased tenant whose name was later reused. If the restore brings that
                 // tenant back, leave the record out. Otherwise the restored tenant would be mistaken for the newer tenant with the same
                 // name.
-                let is_undone = self.is_undone(&tenant)
-                    && number >= self.then.tenant_settings(&tenant).count_earlier_tenants_with_same_name();
+                let is_undone =
+                    self.is_undone(&tenant) && number >= self.then.tenant_settings(&tenant).name_reuse_count();
                 (!is_undone).then(|| now.clone())
             };
             records.tenants.extend(record.map(|record| (name.clone(), record)));
@@ -52,7 +52,7 @@ impl TenantDirectoryRollback<'_> {
     }
 
     fn is_undone(self, tenant: &TenantId) -> bool {
-        self.undone_tenants.contains(tenant) && !self.then.tenant_settings(tenant).is_erased()
+        self.undone_tenants.contains(tenant) && !self.then.tenant_settings(tenant).has_erasure_begun()
     }
 
     /// Returns the record that the tenant must have after the restore, or `None` if the snapshot's record stays unchanged.

@@ -17,7 +17,7 @@ pub struct TenantSettings(pub(crate) TenantRecord);
 
 impl TenantSettings {
     /// The tenant's life number, which counts the earlier tenants that had the same name.
-    pub fn count_earlier_tenants_with_same_name(&self) -> u64 {
+    pub fn name_reuse_count(&self) -> u64 {
         self.0.life
     }
 
@@ -27,12 +27,12 @@ impl TenantSettings {
     }
 
     /// Whether the tenant is in the grace period of a removal, which `flamelake admin tenants resume` can cancel.
-    pub fn is_being_removed(&self) -> bool {
+    pub fn is_removal_pending(&self) -> bool {
         self.0.state == TenantState::Removing
     }
 
     /// Whether the erasure of the tenant's data has begun or finished, so that the removal cannot be cancelled.
-    pub fn is_erased(&self) -> bool {
+    pub fn has_erasure_begun(&self) -> bool {
         self.0.state >= TenantState::Erasing
     }
 

@@ -185,14 +185,14 @@ impl AdminService {
                 self.deps
                     .directory
                     .limits
-                    .validate_limit_from_admin_api(name, text.as_deref())
+                    .validate_api_limit(name, text.as_deref())
                     .map_err(StatusError::invalid_argument)?,
                 text,
             );
         }
         let sets_retention =
             TenantLimits::RETENTION_LIMIT_NAMES.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
-        if sets_retention && !self.deps.catalog.can_upgrade_catalog_to_protect_retention() {
+        if sets_retention && !self.deps.catalog.is_retention_protection_allowed() {
             return refuse(
                 "cannot set a retention, because catalog.format-max allows a rollback to an older release, which would ignore it and delete the data: set the retention in runtime-config.file".to_owned(),
             );
@@ -220,7 +220,7 @@ impl AdminService {
             self.deps
                 .directory
                 .limits
-                .validate_limit_combination_from_admin_api(tenant, &record.limits)
+                .validate_api_limit_combination(tenant, &record.limits)
                 .map_err(StatusError::invalid_argument)
         };
         let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));

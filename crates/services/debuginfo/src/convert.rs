@@ -8,7 +8,7 @@ use std::sync::Arc;
 use addr2line::Context;
 use addr2line::gimli::{self, EndianSlice, RunTimeEndian};
 use bytes::Bytes;
-use flamelake_model::dwz::{DwzSupplementLink, dwz_supplement_file_id, find_appended_dwz_supplement_file};
+use flamelake_model::dwz::{SupplementaryDebugFileLink, dwz_supplement_file_id, find_appended_dwz_supplement_file};
 use flamelake_rpc::RequestMemoryAccount;
 use hashbrown::{HashMap, HashSet};
 use object::{Object, ObjectKind, ObjectSection, ObjectSegment, ObjectSymbol, SegmentFlags, SymbolKind};
@@ -48,7 +48,7 @@ pub struct ConvertedSymbolTable {
     /// Where the binary's code is loaded.
     pub layout: BinaryLayout,
     /// The link to a supplementary debug file (from `dwz`) that the binary refers to, if that file was not supplied.
-    pub missing_supplement: Option<DwzSupplementLink>,
+    pub missing_supplement: Option<SupplementaryDebugFileLink>,
 }
 
 impl ConvertedSymbolTable {
@@ -127,18 +127,18 @@ pub fn convert_elf_to_symbol_table(
 }
 
 /// Returns an ELF file's link to its supplementary debug file, which `dwz` creates for debug information that several binaries share.
-pub(crate) fn supplement_link(file: &[u8]) -> Option<DwzSupplementLink> {
+pub(crate) fn supplement_link(file: &[u8]) -> Option<SupplementaryDebugFileLink> {
     link_of(&object::File::parse(file).ok()?)
 }
 
-fn link_of(elf: &object::File<'_>) -> Option<DwzSupplementLink> {
-    let mut link = DwzSupplementLink::from_elf_sections(|name| elf.section_by_name(name)?.data().ok())?;
+fn link_of(elf: &object::File<'_>) -> Option<SupplementaryDebugFileLink> {
+    let mut link = SupplementaryDebugFileLink::from_elf_sections(|name| elf.section_by_name(name)?.data().ok())?;
     link.path.truncate(link.path.floor_char_boundary(PATH_BYTES_MAX));
     Some(link)
 }
 
 /// Parses a supplementary debug file. Returns `None` if its id differs from the link's, because it would then give wrong names.
-fn open_supplement<'a>(file: &'a [u8], link: &DwzSupplementLink) -> Option<object::File<'a>> {
+fn open_supplement<'a>(file: &'a [u8], link: &SupplementaryDebugFileLink) -> Option<object::File<'a>> {
     let elf = object::File::parse(file).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
     (dwz_supplement_file_id(debug_sup, elf.build_id().ok().flatten())? == link.id).then_some(elf)

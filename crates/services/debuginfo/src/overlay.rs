@@ -10,7 +10,7 @@ use flamelake_query_engine::CacheableQueryResult;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::{
     FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId,
-    name_unsymbolised_frame,
+    unsymbolised_frame_name,
 };
 use hashbrown::HashMap;
 
@@ -213,7 +213,7 @@ impl NameLayer {
             .extend(base.location(at.location).lines.iter().map(|line| self.intern(base.function(line.function).name)));
         let has_function = !names.is_empty();
         if !has_function {
-            names.push(self.intern(&name_unsymbolised_frame(base.mapping(at.mapping).filename, at.address)));
+            names.push(self.intern(&unsymbolised_frame_name(base.mapping(at.mapping).filename, at.address)));
         }
         let start = self.path_names.len() as u32;
         self.path_names.extend(names.into_iter().rev());

@@ -11,7 +11,7 @@ use flamelake_query_engine::{
     for_each_function,
 };
 use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::{SymbolSource, name_unsymbolised_frame};
+use flamelake_symbols::{SymbolSource, unsymbolised_frame_name};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
@@ -123,7 +123,7 @@ async fn resolve(
     for (at, in_file) in locations.iter().zip(addresses) {
         if !layer.is_resolved(*at) {
             let address = if in_file == u64::MAX { at.address } else { in_file };
-            let name = name_unsymbolised_frame(base.mapping(at.mapping).filename, address);
+            let name = unsymbolised_frame_name(base.mapping(at.mapping).filename, address);
             layer.add_frame(*at, FrameView { function: &name, system_name: &name, filename: "", line: 0 });
         }
     }

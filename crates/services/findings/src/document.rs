@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
-use flamelake_analysis::watch::{DetectableLeaks, REGRESSION_HISTORY_MS, RELEASE_SOAK_MIN_MS, RegressionOnset};
+use flamelake_analysis::watch::{DetectableLeaks, REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionOnset};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -257,7 +257,7 @@ impl FindingsDocument {
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
             selector.may_match_series_with_label(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
-                && from_ms - REGRESSION_HISTORY_MS - RELEASE_SOAK_MIN_MS <= range.end().0
+                && from_ms - REGRESSION_LOOKBACK_MS - RELEASE_SOAK_MIN_MS <= range.end().0
         };
         self.findings
             .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));

@@ -203,7 +203,7 @@ impl ProfileReader {
                 vec![coverage],
                 ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels },
             );
-            let mut fleet = ServiceProcesses::from_readings(selector, &readings, are_states, &version_labels);
+            let mut fleet = ServiceProcesses::from_profile_values(selector, &readings, are_states, &version_labels);
             fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
             fleet
         })
@@ -240,7 +240,7 @@ impl ProfileReader {
         let functions = FunctionSelector::Regex(FramePosition::regex_for_function(function)?);
         let result = self.read(PartialQuery::FunctionSums { selection, filter, functions }).await?;
         let mut table = FunctionCostTable::default();
-        table.add_function_sums(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);
+        table.add_function_costs(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);
         let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());
         Ok(lines)
     }

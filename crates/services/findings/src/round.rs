@@ -79,7 +79,7 @@ impl FindingsService {
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
         let span =
-            span.intersect_with(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
+            span.intersection(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
         if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
             return Err(StatusError::invalid_argument(format!(
                 "a refresh of findings can cover at most {REFRESH_DAYS_MAX} days: shorten the range"

@@ -15,7 +15,7 @@ use flamelake_api::roles::{
     TimeWindowTotalsQuery, TimeWindowTotalsReader,
 };
 use flamelake_config::{Limits, Secret};
-use flamelake_model::coverage::PushTimesAndSums;
+use flamelake_model::coverage::PushSummaries;
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
@@ -66,8 +66,8 @@ impl ProfileQueryRunner for EmptyQuerier {
         _: ProfileSelectionCriteria,
         cell_ms: i64,
         _: QueryPriority,
-    ) -> Result<(PushTimesAndSums, SampleLabelNames), StatusError> {
-        Ok((PushTimesAndSums::new(cell_ms), SampleLabelNames::default()))
+    ) -> Result<(PushSummaries, SampleLabelNames), StatusError> {
+        Ok((PushSummaries::new(cell_ms), SampleLabelNames::default()))
     }
 }
 

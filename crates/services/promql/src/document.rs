@@ -52,7 +52,7 @@ impl fmt::Display for Time {
 }
 
 /// Encodes text as a JSON string.
-pub fn to_json_string(text: &str) -> String {
+pub fn json_string_literal(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
@@ -96,7 +96,7 @@ impl QueryResult {
                 Ok(false)
             }
             Self::Text(at, text) => {
-                write!(out, r#"{{"resultType":"string","result":[{},{}]}}"#, Time(*at), to_json_string(text))?;
+                write!(out, r#"{{"resultType":"string","result":[{},{}]}}"#, Time(*at), json_string_literal(text))?;
                 Ok(false)
             }
             Self::Vector(at, vector) => list(out, "vector", vector.series.iter(), limit, |out, series| {
@@ -152,8 +152,10 @@ pub fn labels_to_json(name: Option<&str>, labels: &flamelake_model::Labels) -> S
     let mut pairs: Vec<(&str, &str)> = labels.iter().map(|label| (&*label.name, &*label.value)).collect();
     pairs.extend(name.map(|name| (label_name::NAME, name)));
     pairs.sort_unstable();
-    let texts: Vec<String> =
-        pairs.into_iter().map(|(name, value)| format!("{}:{}", to_json_string(name), to_json_string(value))).collect();
+    let texts: Vec<String> = pairs
+        .into_iter()
+        .map(|(name, value)| format!("{}:{}", json_string_literal(name), json_string_literal(value)))
+        .collect();
     format!("{{{}}}", texts.join(","))
 }
 

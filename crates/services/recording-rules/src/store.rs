@@ -85,7 +85,7 @@ impl RuleStore {
         // rule is never overlooked.
         let marked = self.rules.bucket().put(&format!("{TENANTS}{tenant}"), Bytes::new()).await;
         marked.map_err(|error| StatusError::from_error_with_code(&error))?;
-        self.rules.edit_in_place(tenant, |all| change(&mut all.rules)).await
+        self.rules.update_with(tenant, |all| change(&mut all.rules)).await
     }
 
     /// All tenants that have any data in the bucket.

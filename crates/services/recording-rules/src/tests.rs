@@ -164,7 +164,7 @@ impl World {
             querier: Arc::clone(&self.profiles) as Arc<dyn TimeWindowTotalsReader>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(self.limits.clone())),
-            ownership: Arc::new(OwnsAllRecordingRules),
+            ownership: Arc::new(StandaloneRuleOwnership),
             clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
         };

@@ -257,7 +257,7 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StatusError> + Send + 'static,
 ) -> Result<T, StatusError> {
     let memory = RequestMemoryAccount::current();
-    flamelake_runtime::spawn_blocking(move || memory.set_current_for_closure(work))
+    flamelake_runtime::spawn_blocking(move || memory.sync_scope(work))
         .await
         .map_err(|error| StatusError::internal(error.to_string()))?
 }

@@ -124,7 +124,7 @@ impl TenantSettingsService {
             settings.insert(given.name.clone(), stored.clone());
             Ok(())
         };
-        self.store.edit_in_place(tenant, change).await?;
+        self.store.update_with(tenant, change).await?;
         self.corrections.lock().remove(&self.lives.current(tenant));
         Ok(v1::SetSettingsResponse { setting: Some(setting(given.name, stored)) })
     }
@@ -140,7 +140,7 @@ impl TenantSettingsService {
         }
         if self.load(tenant).await?.contains_key(&request.name) {
             self.store
-                .edit_in_place(tenant, |all| {
+                .update_with(tenant, |all| {
                     all.settings.remove(&request.name);
                     Ok(())
                 })

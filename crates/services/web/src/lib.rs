@@ -32,7 +32,7 @@ pub fn web_ui_routes() -> Router {
 }
 
 /// Returns the route of the admin UI, `/admin`.
-pub fn admin_routes() -> Router {
+pub fn admin_ui_routes() -> Router {
     Router::new().route("/admin", get(async |headers: HeaderMap| page("admin.html", &headers)))
 }
 

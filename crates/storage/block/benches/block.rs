@@ -45,7 +45,7 @@ fn partition(factor: usize) -> PartitionRows {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
+    table.intern_profile_symbols(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|number| series(number, PROFILES * factor, &stacks, &mut random)).collect();
     PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }

@@ -37,7 +37,7 @@ const PREFIX: &str = "{\"crc32c\":\"";
 /// measurement.
 pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::SERVICE_NAME,
-    label_name::SERVICE_NAME_SERVER_COPY,
+    label_name::INTERNAL_SERVICE_NAME,
     label_name::NAME,
     label_name::PROFILE_TYPE,
     label_name::SAMPLE_TYPE,
@@ -220,7 +220,7 @@ pub fn add_checksum_to_json(json: &[u8]) -> Vec<u8> {
 }
 
 /// Verifies the checksum at the start of a JSON object. Returns `None` if the object does not start with a checksum.
-pub fn has_valid_checksum(bytes: &[u8]) -> Option<bool> {
+pub fn has_valid_json_checksum(bytes: &[u8]) -> Option<bool> {
     let digits = bytes.strip_prefix(PREFIX.as_bytes())?.get(..10)?;
     let rest = &bytes[PREFIX.len() + 10..];
     Some(digits == format!("{:08x}\",", crc32c::crc32c(rest)).as_bytes())
@@ -281,7 +281,7 @@ impl BlockMeta {
         struct Version {
             version: u32,
         }
-        if has_valid_checksum(bytes) != Some(true) {
+        if has_valid_json_checksum(bytes) != Some(true) {
             return Err(MetaError::Checksum);
         }
         let Version { version } = serde_json::from_slice(bytes)?;

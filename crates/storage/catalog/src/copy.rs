@@ -37,7 +37,7 @@ impl CatalogStore {
     /// Returns the catalog state that a server would use after repairing any damage. Also returns the blocks that the server would neither
     /// list nor delete, so that an operator can inspect them. Nothing is written to the bucket.
     #[boxed]
-    pub async fn read_state_with_in_memory_repair(
+    pub async fn preview_repaired_state(
         &self,
         tenant: &TenantId,
     ) -> Result<(CatalogState, BTreeMap<Ulid, ReasonToKeepUnlistedBlock>), CatalogError> {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, add_checksum_to_json, has_valid_checksum};
+use flamelake_block::meta::{BlockMeta, LogRange, Ulid, add_checksum_to_json, has_valid_json_checksum};
 use flamelake_block::shard::Shard;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
 use serde::de::DeserializeOwned;
@@ -32,7 +32,7 @@ pub const DELETE_UNDO_RECORD_FILE_NAME: &str = "undone.json";
 pub const EMPTIED_BLOCK_RECORD_PREFIX: &str = "emptied-";
 
 /// Returns the folder that has one subfolder per delete of the tenant.
-pub fn deletes_folder(tenant: &TenantId) -> String {
+pub fn delete_requests_folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/deletes/")
 }
 
@@ -180,17 +180,17 @@ impl DeleteUndoRecord {
 }
 
 /// Returns the stored form of an object, which begins with its checksum.
-pub fn encode_with_checksum(object: &impl Serialize) -> Vec<u8> {
+pub fn encode_delete_record(object: &impl Serialize) -> Vec<u8> {
     add_checksum_to_json(&serde_json::to_vec(object).expect("strings and numbers only"))
 }
 
 /// Verifies and decodes a stored object. It never panics, whatever the input.
-pub fn verify_and_decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub fn decode_delete_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     #[derive(Deserialize)]
     struct Format {
         format: u32,
     }
-    if has_valid_checksum(bytes) != Some(true) {
+    if has_valid_json_checksum(bytes) != Some(true) {
         return Err(
             "the record of a delete request is truncated or was modified: its checksum differs from the recorded value"
                 .to_owned(),

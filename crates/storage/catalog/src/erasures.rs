@@ -15,7 +15,7 @@ use futures::future::{join_all, try_join_all};
 
 use crate::delete_objects::{
     self, BlockEmptiedByDelete, DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
-    DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, verify_and_decode,
+    DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, decode_delete_record,
 };
 use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
@@ -76,7 +76,7 @@ impl StoredDeletes {
 impl CatalogStore {
     /// Reads the stored deletes of a tenant.
     pub(crate) async fn read_stored_deletes(&self, tenant: &TenantId) -> Result<StoredDeletes, CatalogError> {
-        let folder = delete_objects::deletes_folder(tenant);
+        let folder = delete_objects::delete_requests_folder(tenant);
         let entries = self.inner.bucket.list(&folder).await?;
         let paths = entries.iter().filter_map(|entry| entry.key.strip_prefix(&folder)?.split_once('/'));
         let objects: BTreeSet<(Ulid, &str)> = paths.filter_map(|(id, name)| Some((id.parse().ok()?, name))).collect();
@@ -112,10 +112,11 @@ impl CatalogStore {
     }
 
     async fn read_delete(&self, folder: &str, id: Ulid, is_final: bool) -> Result<Option<FencedDelete>, CatalogError> {
-        let parse =
-            |bytes: &[u8]| verify_and_decode::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message);
+        let parse = |bytes: &[u8]| {
+            decode_delete_record::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message)
+        };
         let predicate = self.read_object(&format!("{folder}{id}/{DELETE_REQUEST_FILE_NAME}"), parse).await?;
-        let fence = self.read_object(&format!("{folder}{id}/{DELETE_CUTOFF_FILE_NAME}"), verify_and_decode).await?;
+        let fence = self.read_object(&format!("{folder}{id}/{DELETE_CUTOFF_FILE_NAME}"), decode_delete_record).await?;
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 

@@ -111,7 +111,7 @@ impl CatalogStore {
 
     /// Records that an earlier process has left a write-ahead log. The installation then does not count as new, even if the bucket is
     /// empty. This matters because only a new installation may use the newest catalog format without a delay.
-    pub fn record_write_ahead_log_exists(&self) {
+    pub fn record_existing_write_ahead_log(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
 

@@ -93,7 +93,7 @@ impl CatalogStore {
 
     /// Whether `catalog.format-max` allows the format that
     /// [`upgrade_catalog_to_protect_retention`](Self::upgrade_catalog_to_protect_retention) needs.
-    pub fn can_upgrade_catalog_to_protect_retention(&self) -> bool {
+    pub fn is_retention_protection_allowed(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
 

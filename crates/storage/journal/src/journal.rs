@@ -280,7 +280,7 @@ impl Journal {
         // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
         // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {
-            StoredLogReader::open(&self.shared.store, id.clone()).await?.delete_and_report_if_fully_removed().await?;
+            StoredLogReader::open(&self.shared.store, id.clone()).await?.try_purge().await?;
             tracing::info!(
                 log = log_name,
                 last,

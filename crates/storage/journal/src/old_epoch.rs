@@ -90,7 +90,7 @@ impl StoredLogReader {
     /// that the catalogs no longer need to track it.
     ///
     /// In a bucket, the log's end marker is kept for `log.tombstone-keep`, so call this periodically until it returns true.
-    pub async fn delete_and_report_if_fully_removed(&self) -> Result<bool, JournalError> {
+    pub async fn try_purge(&self) -> Result<bool, JournalError> {
         self.log.delete().await
     }
 }

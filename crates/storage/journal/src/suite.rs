@@ -131,7 +131,7 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
     assert_eq!(seal_log_and_read_entries(&epochs[0], half).await, rest);
     assert_eq!(epochs[0].seal().await.unwrap(), *seqs.last().unwrap(), "sealing twice changes nothing");
     assert!(epochs[0].stored_bytes().await.unwrap() > 0);
-    epochs[0].delete_and_report_if_fully_removed().await.unwrap();
+    epochs[0].try_purge().await.unwrap();
     assert!(seal_log_and_read_segments(&epochs[0], 0).await.is_empty());
 }
 
@@ -154,7 +154,7 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
     next.close().await;
     for epoch in open_replayable_logs(&store, "one", None).await.unwrap() {
         epoch.seal().await.unwrap();
-        epoch.delete_and_report_if_fully_removed().await.unwrap();
+        epoch.try_purge().await.unwrap();
     }
 }
 
@@ -181,7 +181,7 @@ async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn Log
     assert_eq!(left.last().unwrap(), &(last + 1, log_entry_from_text("a", "after")));
     for epoch in epochs {
         epoch.seal().await.unwrap();
-        epoch.delete_and_report_if_fully_removed().await.unwrap();
+        epoch.try_purge().await.unwrap();
     }
 }
 
@@ -205,7 +205,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(SegmentPutError::Ended(JournalError::Sealed { .. }))));
     }
-    old.delete_and_report_if_fully_removed().await.unwrap();
+    old.try_purge().await.unwrap();
 }
 
 async fn names_are_checked<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {

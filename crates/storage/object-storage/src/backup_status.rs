@@ -14,7 +14,7 @@ use crate::{Bucket, StorageError};
 pub const BACKUP_STATUS_KEY: &str = "last-backup.json";
 /// The placeholder `*`, which the backup status uses instead of a tenant name. Its entry applies to all tenants without an entry of their
 /// own, and to data that belongs to no tenant.
-pub const ALL_TENANTS_PLACEHOLDER: &str = "*";
+pub const ALL_TENANTS_WILDCARD: &str = "*";
 /// Maximum number of attempts to record a run while other backup jobs overwrite the same object.
 const ATTEMPTS_MAX: u32 = 5;
 
@@ -48,10 +48,10 @@ pub struct BackupRunResult {
     pub began_ms: i64,
     /// When the run ended, in Unix milliseconds.
     pub ended_ms: i64,
-    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS_PLACEHOLDER`] in `outcomes` applies to each tenant that
+    /// Whether the backup run included every tenant. If so, the entry [`ALL_TENANTS_WILDCARD`] in `outcomes` applies to each tenant that
     /// has no entry of its own.
     pub covers_all: bool,
-    /// The outcome for each tenant name, or for [`ALL_TENANTS_PLACEHOLDER`].
+    /// The outcome for each tenant name, or for [`ALL_TENANTS_WILDCARD`].
     pub outcomes: BTreeMap<String, BackupOutcome>,
 }
 
@@ -74,7 +74,7 @@ impl BackupStatus {
         let before = self.places.remove(&run.place).unwrap_or_default();
         let mut entries = if run.covers_all { BTreeMap::new() } else { before.clone() };
         for (tenant, outcome) in &run.outcomes {
-            let last = before.get(tenant).or(before.get(ALL_TENANTS_PLACEHOLDER));
+            let last = before.get(tenant).or(before.get(ALL_TENANTS_WILDCARD));
             let last_success_ms = last.map_or(inherited_ms, |times| times.succeeded_at_ms);
             let times = match outcome {
                 BackupOutcome::Succeeded => LastBackupTimes { succeeded_at_ms: Some(run.began_ms), failed_at_ms: None },
@@ -141,7 +141,7 @@ mod tests {
     /// Records a run that begins and ends at `at_ms`, and returns the oldest success and the newest failure.
     async fn play(bucket: &Bucket, place: &str, at_ms: i64, outcomes: &[(&str, BackupOutcome)]) -> [Option<i64>; 2] {
         let outcomes = BTreeMap::from_iter(outcomes.iter().map(|(tenant, outcome)| ((*tenant).to_owned(), *outcome)));
-        let covers_all = outcomes.get(ALL_TENANTS_PLACEHOLDER).is_some_and(|outcome| *outcome != Failed);
+        let covers_all = outcomes.get(ALL_TENANTS_WILDCARD).is_some_and(|outcome| *outcome != Failed);
         let run = BackupRunResult { place: place.to_owned(), began_ms: at_ms, ended_ms: at_ms, covers_all, outcomes };
         record_backup_run(bucket, &run).await.unwrap();
         let worst = read_backup_status(bucket).await.unwrap().unwrap_or_default().worst;

@@ -121,12 +121,12 @@ impl StorageFaults {
 
     /// Injects the fault into the next `times` operations of this kind.
     pub fn inject_into_next_requests(&self, operation: StorageOperation, times: usize, fault: StorageFault) {
-        self.inject_into_requests_for_matching_keys(operation, "", 0, times, fault);
+        self.inject_for_matching_keys(operation, "", 0, times, fault);
     }
 
     /// Injects `fault` into requests of the kind `operation` whose key contains `key_part`. The first `skipped_requests` such requests are
     /// spared, and the next `faulty_requests` get the fault.
-    pub fn inject_into_requests_for_matching_keys(
+    pub fn inject_for_matching_keys(
         &self,
         operation: StorageOperation,
         key_part: &str,

@@ -123,7 +123,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     }
 
     /// Like [`Self::update`], but `change` edits the content in place, and the result is always written.
-    pub async fn edit_in_place(
+    pub async fn update_with(
         &self,
         tenant: &TenantId,
         change: impl Fn(&mut T) -> Result<(), StatusError>,

@@ -48,7 +48,7 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
+    table.intern_profile_symbols(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();

@@ -41,7 +41,7 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
+    table.intern_profile_symbols(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, PROFILES * factor, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();

@@ -116,8 +116,9 @@ impl BlockReadPlan {
         // other tables. If the samples are too large to prefetch, the caller fetches them later in several steps.
         let samples = async {
             let plan = self.locate_samples(reader, query, partition_numbers).await?;
-            let fits = plan.partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
-                == partition_numbers;
+            let fits =
+                plan.partitions_within_fetch_limit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
+                    == partition_numbers;
             let ahead = if fits {
                 plan.fetch_uncached_samples(reader, partition_numbers).boxed().await?
             } else {

@@ -14,8 +14,8 @@ use flamelake_block::sums::{
     BucketedTimeRange, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind, UsablePrecomputedSums,
 };
 use flamelake_model::coverage::{
-    GroupByValues, GroupSampleSums, PROCESS_POOL_LABEL, ProcessPushTimesAndSums, PushTimesAndSums,
-    PushTimesAndSumsQuery, add_push, find_summary_index, merge_adjacent_summaries,
+    GroupByValues, PROCESS_POOL_LABEL, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
+    SampleSumsOfLabelGroup, add_push, find_summary_index, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
@@ -41,13 +41,13 @@ const PUSH_BYTES: usize = 24;
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    coverage_query: &PushTimesAndSumsQuery,
+    coverage_query: &PushSummariesQuery,
     stats: &mut QueryStats,
-) -> Result<PushTimesAndSums, ProfileSourceError> {
+) -> Result<PushSummaries, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let rows =
         RowFilter::new(&SampleFilter { profile_ids: coverage_query.profile_ids.clone(), ..SampleFilter::default() });
-    let mut found = PushTimesAndSums::new(coverage_query.cell_ms);
+    let mut found = PushSummaries::new(coverage_query.cell_ms);
     let mut points = 0;
     let mut parts = Vec::new();
     let mut charge = MemoryReservation::empty();
@@ -63,7 +63,7 @@ pub(crate) async fn query_coverage(
             let part = scan.sum().await?;
             points += part.count_points();
             check_points(points)?;
-            charge.resize_to_bytes(points * PushTimesAndSums::BYTES_PER_DATA_POINT).await;
+            charge.resize_to_bytes(points * PushSummaries::BYTES_PER_DATA_POINT).await;
             parts.push(part);
         }
     }
@@ -80,7 +80,7 @@ pub(crate) async fn query_coverage(
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
-    query: &'a PushTimesAndSumsQuery,
+    query: &'a PushSummariesQuery,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     /// The series that the query selects, in ascending order.
@@ -90,7 +90,7 @@ struct Scan<'a> {
     others: Vec<u32>,
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
-    processes: Vec<ProcessPushTimesAndSums>,
+    processes: Vec<PushSummariesOfProcess>,
     /// The precomputed summaries of pushes that the query uses, grouped by series and `owner`. Each row summarises consecutive pushes.
     ///
     /// One push can be split into several series, for example one per `handler` label. To count it only once, it is counted under just one
@@ -106,7 +106,7 @@ impl<'a> Scan<'a> {
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
-        query: &'a PushTimesAndSumsQuery,
+        query: &'a PushSummariesQuery,
         filter: &'a SeriesFilter<'a>,
         rows: &'a RowFilter,
         new_labels: &mut SampleLabelNames,
@@ -155,7 +155,7 @@ impl<'a> Scan<'a> {
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
-        self.processes.push(ProcessPushTimesAndSums { labels, summaries: Vec::new(), groups: Vec::new() });
+        self.processes.push(PushSummariesOfProcess { labels, summaries: Vec::new(), groups: Vec::new() });
         self.processes.len() - 1
     }
 
@@ -306,7 +306,7 @@ impl<'a> Scan<'a> {
     ///
     /// A matcher such as `handler="/login"` selects only part of a push, so the search for pushes ignores it. The totals must respect it,
     /// so this step applies the whole selector.
-    async fn sum(mut self) -> Result<PushTimesAndSums, ProfileSourceError> {
+    async fn sum(mut self) -> Result<PushSummaries, ProfileSourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
         self.selected
@@ -339,11 +339,11 @@ impl<'a> Scan<'a> {
         }
         for ((process, group), sums) in totals.sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
             let group: GroupByValues = group.into_iter().map(|value| value.map(str::to_owned)).collect();
-            self.processes[process].groups.push(GroupSampleSums { group, sums });
+            self.processes[process].groups.push(SampleSumsOfLabelGroup { group, sums });
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
-        Ok(PushTimesAndSums { has_states, processes: self.processes, ..PushTimesAndSums::new(query.cell_ms) })
+        Ok(PushSummaries { has_states, processes: self.processes, ..PushSummaries::new(query.cell_ms) })
     }
 }
 
@@ -351,7 +351,7 @@ impl<'a> Scan<'a> {
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
 /// Adds up the totals of profiles, separately for each process and each combination of `group_by` label values (see
-/// [`GroupSampleSums`]).
+/// [`SampleSumsOfLabelGroup`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -362,7 +362,7 @@ impl<'a> Totals<'a> {
     /// Adds the totals of some profiles, given as `(time in milliseconds, total)`, to the sums of one process. The process has one sum per
     /// time interval of consecutive pushes, and each total goes to the interval that contains its time. Neighbouring profiles usually share
     /// an interval, so the last lookup is reused.
-    fn add(&mut self, processes: &[ProcessPushTimesAndSums], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
+    fn add(&mut self, processes: &[PushSummariesOfProcess], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();
         let known = sums.len();
@@ -380,7 +380,7 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            GroupSampleSums::sort_and_merge_sums(sums);
+            SampleSumsOfLabelGroup::sort_and_merge_sums(sums);
         }
         self.points += sums.len() - known;
     }

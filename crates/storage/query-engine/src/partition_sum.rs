@@ -11,7 +11,7 @@ use std::sync::Arc;
 use flamelake_model::function_series::{FunctionRegex, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::sample_ids::SampleIdMatcher;
-use flamelake_model::top_k::{CallTreeOfDataSource, CallTrie};
+use flamelake_model::top_k::{CallTrie, PartialCallTree};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
@@ -29,14 +29,14 @@ use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, Q
 struct PartitionSum {
     /// The summed values, usually as one call tree. Data in an ingester's memory can need two. The first reuses the call paths that an
     /// earlier query has built, and the second holds the newer stacks.
-    trees: Vec<CallTreeOfDataSource>,
+    trees: Vec<PartialCallTree>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
 }
 
 impl CacheableQueryResult for PartitionSum {
     fn own_bytes(&self) -> usize {
-        self.trees.iter().map(|tree| size_of::<CallTreeOfDataSource>() + tree.memory_bytes_without_trie()).sum()
+        self.trees.iter().map(|tree| size_of::<PartialCallTree>() + tree.memory_bytes_without_trie()).sum()
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
@@ -95,7 +95,7 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         partition: &SelectedPartition,
         stats: &mut QueryStats,
-    ) -> Result<Vec<CallTreeOfDataSource>, ProfileSourceError> {
+    ) -> Result<Vec<PartialCallTree>, ProfileSourceError> {
         let key = self.make_key(partition).await?;
         let kept = key.and_then(|key| self.cache.get::<PartitionSum>(key));
         self.cache.record_sum_lookup(kept.is_some());
@@ -111,7 +111,7 @@ impl<'a> PartitionSumReader<'a> {
         stats.samples += sum.stats.samples;
         // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory is then counted once, against the
         // cache's limit, and not also against the query's memory limit.
-        let hand_out = |tree: CallTreeOfDataSource| {
+        let hand_out = |tree: PartialCallTree| {
             if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree }
         };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
@@ -233,13 +233,13 @@ fn build_tree(
     site: &CallSite,
     filter: &SampleFilter,
     mut values: Vec<(u32, i64)>,
-) -> CallTreeOfDataSource {
+) -> PartialCallTree {
     LeafMap::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
     let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
     match symbols.trie() {
-        Some(trie) => CallTreeOfDataSource::from_values(trie, values),
-        None => CallTreeOfDataSource::new(values, symbols.function_node_count() as usize, describe, |name| {
-            symbols.name(name)
-        }),
+        Some(trie) => PartialCallTree::from_values(trie, values),
+        None => {
+            PartialCallTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name))
+        }
     }
 }

@@ -544,7 +544,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                 12 | 13 => {
                     let mut sample_labels = flamelake_model::process::SampleLabelNames::default();
                     (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
-                    PartialQuery::Coverage(flamelake_model::coverage::PushTimesAndSumsQuery {
+                    PartialQuery::Coverage(flamelake_model::coverage::PushSummariesQuery {
                         may_pool: true,
                         selection: typed,
                         profile_ids: Vec::new(),

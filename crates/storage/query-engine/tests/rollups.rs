@@ -40,7 +40,7 @@ fn partition(random: &mut StdRng) -> PartitionRows {
     }
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame.build(), &mut stacks);
+    table.intern_profile_symbols(&frame.build(), &mut stacks);
     stacks.sort_unstable();
     stacks.dedup();
     let series = (0..SERIES).map(|pod| series(pod, &stacks, random)).collect();

@@ -29,15 +29,15 @@ fn intern(criterion: &mut Criterion) {
     criterion.bench_function("intern/cold", |bencher| {
         bencher.iter_batched(
             SymbolTable::new,
-            |mut table| table.intern_symbols_of_profile(black_box(&frame), &mut out),
+            |mut table| table.intern_profile_symbols(black_box(&frame), &mut out),
             BatchSize::LargeInput,
         );
     });
     let mut table = SymbolTable::new();
     let mut out = Vec::new();
-    table.intern_symbols_of_profile(&frame, &mut out);
+    table.intern_profile_symbols(&frame, &mut out);
     criterion.bench_function("intern/warm", |bencher| {
-        bencher.iter(|| table.intern_symbols_of_profile(black_box(&frame), &mut out))
+        bencher.iter(|| table.intern_profile_symbols(black_box(&frame), &mut out))
     });
     criterion.bench_function("intern/snapshot", |bencher| bencher.iter(|| black_box(table.snapshot())));
 }
@@ -52,7 +52,7 @@ fn growth(criterion: &mut Criterion) {
             bencher.iter_batched(
                 SymbolTable::new,
                 |mut table| {
-                    table.intern_symbols_of_profile(black_box(&frame), &mut out);
+                    table.intern_profile_symbols(black_box(&frame), &mut out);
                     table
                 },
                 BatchSize::LargeInput,

@@ -11,7 +11,7 @@ mod append;
 mod filter;
 
 pub use filter::{FilteredSymbols, StackFilterLocationMatcher};
-pub use flamelake_pprof::name_unsymbolised_frame;
+pub use flamelake_pprof::unsymbolised_frame_name;
 pub use snapshot::SymbolSnapshot;
 pub use source::{
     FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,

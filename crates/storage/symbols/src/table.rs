@@ -10,7 +10,7 @@ mod fingerprint;
 use std::ops::Range;
 
 use flamelake_pprof::frame::{Line, Mapping, ProfileFrame};
-use flamelake_pprof::name_unsymbolised_frame;
+use flamelake_pprof::unsymbolised_frame_name;
 
 use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
@@ -92,7 +92,7 @@ impl SymbolTable {
 
     /// Interns all symbols of one encoded profile (`frame`), and sets `table_stack_ids[i]` to the table's id for the profile's stack `i`.
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern_symbols_of_profile(&mut self, frame: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
+    pub fn intern_profile_symbols(&mut self, frame: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
         self.scratch.start(frame);
         self.intern_locations(frame);
         table_stack_ids.clear();
@@ -212,7 +212,7 @@ impl Index {
         let names = self.location_names.range(location);
         if names.is_empty() {
             let LocationRow { mapping, address, .. } = *rows.locations.get(location);
-            let name = name_unsymbolised_frame(rows.string(rows.mappings.get(mapping).filename), address);
+            let name = unsymbolised_frame_name(rows.string(rows.mappings.get(mapping).filename), address);
             let name = self.string(rows, &name);
             return self.function_child(rows, node, name);
         }

@@ -272,7 +272,7 @@ fn full_labels(spec: &ProfileFrameBuilder, own: &BTreeMap<String, String>) -> BT
     for (name, value) in [
         (label_name::NAME, &spec.name),
         (label_name::SERVICE_NAME, &spec.service),
-        (label_name::SERVICE_NAME_SERVER_COPY, &spec.service),
+        (label_name::INTERNAL_SERVICE_NAME, &spec.service),
         (label_name::PERIOD_TYPE, &spec.period_type.0),
         (label_name::PERIOD_UNIT, &spec.period_type.1),
     ] {

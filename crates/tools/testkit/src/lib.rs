@@ -27,7 +27,7 @@ pub use frame::ProfileFrameBuilder;
 pub use golden::assert_matches_golden_file;
 pub use ports::free_port;
 pub use profile::ProfileBuilder;
-pub use seed::{iteration_count_for_test_mode, seed_for_test, seeded_rng};
+pub use seed::{seed_for_test, seeded_rng, test_iteration_count};
 pub use shared::{
     cargo_package_dir, read_shared_test_data_or_skip, shared_test_data_dir_or_skip, shared_test_data_path_or_skip,
 };

@@ -24,6 +24,6 @@ pub fn seeded_rng(test_name: &str) -> StdRng {
 }
 
 /// Returns how many iterations a long randomised test runs: `quick_count` in `make test`, and `release_count` in `make test-release`.
-pub fn iteration_count_for_test_mode(quick_count: u64, release_count: u64) -> u64 {
+pub fn test_iteration_count(quick_count: u64, release_count: u64) -> u64 {
     if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { release_count } else { quick_count }
 }

@@ -32,7 +32,7 @@ pub fn format_value(value: f64, unit: &str) -> String {
 /// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0MiB/s`, `9000`.
 ///
 /// The web UI has the same function. Both are tested with the cases of `testdata/amounts.json`.
-pub fn format_rate_or_amount_with_unit(value: f64, value_unit: &str) -> String {
+pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
     match (value_unit, value_unit.strip_suffix("/s")) {
         ("cores", _) => format!("{} cores", format_significant(value)),
         ("seconds/s", _) => format!("{} s/s", format_significant(value)),
@@ -93,7 +93,7 @@ mod tests {
         let cases: Vec<AmountCase> = serde_json::from_str(include_str!("../testdata/amounts.json")).unwrap();
         assert!(cases.len() > 30);
         for AmountCase { value, unit, text } in cases {
-            assert_eq!(format_rate_or_amount_with_unit(value, &unit), text, "{value} {unit}");
+            assert_eq!(format_aggregated_value(value, &unit), text, "{value} {unit}");
         }
     }
 
@@ -119,7 +119,7 @@ mod tests {
             (0.0, "0 cores"),
             (0.1, "0.0000278 cores"),
         ] {
-            assert_eq!(format_rate_or_amount_with_unit(seconds / 3600.0, "cores"), expected);
+            assert_eq!(format_aggregated_value(seconds / 3600.0, "cores"), expected);
         }
     }
 }

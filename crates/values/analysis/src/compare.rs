@@ -28,11 +28,11 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::{ComparisonRequestProperties, ProcessCost, ProfileSetCosts};
+pub use self::observations::{ComparisonContext, ProcessCost, ProfileSetCosts};
 pub use self::outcome::{ExcessiveSlowdown, SlowdownCheckOutcome};
 pub use self::result::{
     AmbiguousRequestCostGrowth, Comparison, CostChangeAtEqualWork, CostGrowthUpperBound,
-    CostlierFunctionWithoutRegression, EstimatedRequestCountChange, FunctionCostChange, FunctionSharesOfTotalCost,
+    CostlierFunctionWithoutRegression, EstimatedRequestCountChange, FunctionCostChange, FunctionCostShares,
     ProfileSetTotals, RegressedFunction, RegressionVerdict, SuspectedRegression, UntestedFunction,
 };
 use self::review::{Review, is_release, prepare_contrast};
@@ -42,7 +42,7 @@ use self::table::{OWN, TOTAL, position};
 use self::totals::compare_totals;
 use self::work::{Estimate, Work, WorkEvidence};
 use self::work_change::state_work;
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::judge::call_paths::intersect;
 use crate::judge::contrast::Contrast;
 pub use crate::judge::explanation::CostGrowthExplanation;
@@ -105,7 +105,7 @@ impl Default for ProfileComparisonOptions {
 pub fn compare_profile_sets(
     baseline_and_candidate: [&ProfileSetCosts; 2],
     table: &ComparisonTable,
-    setup: &ComparisonRequestProperties,
+    setup: &ComparisonContext,
     options: &ProfileComparisonOptions,
 ) -> Comparison {
     let ProfileComparisonOptions { by, confidence, limit, same_load, change_min, .. } = *options;
@@ -192,7 +192,7 @@ fn total_ratio(found: &Comparison) -> f64 {
 
 fn estimate_work<'a>(
     table: &'a ComparisonTable,
-    setup: &ComparisonRequestProperties,
+    setup: &ComparisonContext,
     found: &Comparison,
     data: DataShape,
     contrast: Option<&Contrast<'_>>,
@@ -335,11 +335,11 @@ impl RowWriter<'_> {
         found.left_out = tests.left_out;
     }
 
-    fn list_all(&self) -> Vec<FunctionSharesOfTotalCost> {
+    fn list_all(&self) -> Vec<FunctionCostShares> {
         let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
         let mut all: Vec<Estimate> = self.work.table.rank(TOTAL).into_iter().map(estimate).collect();
         all.sort_by(order);
-        let to_shares = |estimate: Estimate| FunctionSharesOfTotalCost {
+        let to_shares = |estimate: Estimate| FunctionCostShares {
             function: self.work.name(estimate),
             own: self.shares(estimate, SelfOrTotal::Own),
             total: self.shares(estimate, SelfOrTotal::Total),
@@ -374,7 +374,7 @@ impl RowWriter<'_> {
     }
 
     fn to_same_work(&self, estimate: Estimate) -> CostChangeAtEqualWork {
-        let format = |fraction: f64| format_rate_or_amount_with_unit(fraction.abs() * self.whole, &self.unit);
+        let format = |fraction: f64| format_aggregated_value(fraction.abs() * self.whole, &self.unit);
         let change = round(estimate.change());
         CostChangeAtEqualWork {
             change,

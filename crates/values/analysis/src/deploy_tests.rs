@@ -11,8 +11,8 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProcessCost,
-    ProfileComparisonOptions, ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
+    Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileComparisonOptions,
+    ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_recording};
@@ -110,7 +110,7 @@ impl Deploy {
 
     /// Reads both sides as the querier does.
     fn compare(&self, parts: &[ProfileSelection; 2]) -> Comparison {
-        let setup = ComparisonRequestProperties {
+        let setup = ComparisonContext {
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
             cost: Some(MeasuredResource::Cpu),
@@ -207,7 +207,7 @@ fn under_a_constant_load_the_stated_work_includes_zero() {
     let mut wrong = Vec::new();
     for fault in ["none", "regexp", "buffer", "append"] {
         for minutes in 1..=MINUTES {
-            for seed in 0..flamelake_testkit::iteration_count_for_test_mode(4, 20) {
+            for seed in 0..flamelake_testkit::test_iteration_count(4, 20) {
                 let baseline_minutes = if seed % 2 == 0 { MINUTES } else { minutes };
                 let found = Deploy::cut(fault, [baseline_minutes, minutes], 1, seed).compare_versions();
                 let Some(work) = found.work else { continue };
@@ -230,7 +230,7 @@ fn the_comparison_of_a_findings_evidence_names_its_function() {
         // Stretched profiles give the watch a whole hour, for which its thresholds are lower. The weight makes all
         // faults large enough to be reported.
         for (minutes, stretch, weight) in (1..=MINUTES).flat_map(|it| [(it, 1, 1.0), (it, 8, 1.0), (it, 8, 10.0)]) {
-            for seed in 0..flamelake_testkit::iteration_count_for_test_mode(1, 8) {
+            for seed in 0..flamelake_testkit::test_iteration_count(1, 8) {
                 let deploy = Deploy { weight, ..Deploy::cut(fault, [MINUTES, minutes], stretch, seed) };
                 for finding in deploy.watch() {
                     let summary = deploy.compare(&finding.sides).summary;

@@ -36,7 +36,7 @@ pub struct Ranking<T> {
 impl FunctionCostTable {
     /// Adds the self and total cost of each function in `function_sums` to the table. `profile_weight` is the factor that converts these
     /// sums of stored values to a rate or an average, such as cores.
-    pub fn add_function_sums(&mut self, function_sums: &SelfAndTotalByFunction, profile_weight: f64) {
+    pub fn add_function_costs(&mut self, function_sums: &SelfAndTotalByFunction, profile_weight: f64) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
             own: SampleCost::from_sum_and_weight(own, profile_weight),
             total: SampleCost::from_sum_and_weight(total, profile_weight),
@@ -55,7 +55,7 @@ impl FunctionCostTable {
     }
 
     /// The names of all functions in the table.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub fn function_names(&self) -> impl Iterator<Item = &str> {
         self.costs.keys().map(String::as_str)
     }
 
@@ -208,8 +208,8 @@ mod tests {
         let bank = part(&[("bank", "json.Encode", 0, 2), ("bank", "main.run", 8, 10), ("bank", "memcpy", 2, 2)]);
         let mut table = FunctionCostTable::default();
         let total = cores(2.0);
-        table.add_function_sums(&sums(&shop), 1.0 / 30.0);
-        table.add_function_sums(&sums(&bank), 0.1);
+        table.add_function_costs(&sums(&shop), 1.0 / 30.0);
+        table.add_function_costs(&sums(&bank), 0.1);
         let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &total);
         let mut packages = table.rank_packages(9, &total);
         for service in [shop, bank] {

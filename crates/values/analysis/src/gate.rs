@@ -18,9 +18,9 @@ use serde::Serialize;
 
 use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
 pub use self::go_frames::list_benchmarked_module_patterns;
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::compare::{
-    ApplicationFunctions, Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProcessCost,
+    ApplicationFunctions, Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProcessCost,
     ProfileComparisonOptions, ProfileSetCosts, SlowdownCheckOutcome, compare_profile_sets,
 };
 use crate::judge::subject::MeasuredResource;
@@ -102,12 +102,8 @@ pub fn compare_benchmark_runs(
     let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };
     let subject = MeasuredResource::from_profile_type(&setup.profile_type)
         .filter(|subject| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject));
-    let mut comparison_setup = ComparisonRequestProperties {
-        unit: setup.unit.clone(),
-        has_two_selections: true,
-        cost: subject,
-        ..Default::default()
-    };
+    let mut comparison_setup =
+        ComparisonContext { unit: setup.unit.clone(), has_two_selections: true, cost: subject, ..Default::default() };
 
     let all = sort_into_benchmarks(old_and_new_runs, comparison_setup.typical_value_per_sample());
     let common = report.keep_comparable(all);
@@ -186,7 +182,7 @@ fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64
 fn compare_runs(
     benchmark: &Benchmark,
     setup: &BenchmarkCheckSettings,
-    comparison_setup: &ComparisonRequestProperties,
+    comparison_setup: &ComparisonContext,
 ) -> Comparison {
     let merge = |runs: &Vec<BenchmarkRun>| {
         let mut all = Tree::new();
@@ -222,7 +218,7 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettin
         measure: if setup.is_state { AggregationMethod::Average } else { AggregationMethod::Sum },
         value,
         value_unit: setup.unit.clone(),
-        text: format_rate_or_amount_with_unit(value, &setup.unit),
+        text: format_aggregated_value(value, &setup.unit),
         per_process: mean,
         together: value,
         ..AggregatedProfileValue::default()

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_model::function_series::SelfOrTotal;
 
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat, coverage_note};
 use crate::report::{
     AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, LineRow,
@@ -130,7 +130,7 @@ fn join_readings(
     joined.first_ms = parts.first().map_or(0, |(part, _)| part.first_ms);
     joined.last_ms = parts.last().map_or(0, |(part, _)| part.last_ms);
     AggregatedProfileValue {
-        text: format_rate_or_amount_with_unit(joined.value, value_unit),
+        text: format_aggregated_value(joined.value, value_unit),
         value_unit: value_unit.to_owned(),
         ..joined
     }

@@ -248,7 +248,7 @@ pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
 
 /// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
-pub fn usual_type_if_missing(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
+pub fn usual_type_if_not_stored(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
     Known::named(measurement_name)
         .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
         .map(|known| known.usual)

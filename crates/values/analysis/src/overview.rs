@@ -134,13 +134,13 @@ pub struct EndpointOrPodCosts {
     /// The label value that identifies the endpoint or pod.
     pub value: String,
     /// The cost of the endpoint or pod in each kind of measurement that has samples of it. The order is that of `kinds` in the overview.
-    pub costs: Vec<EndpointOrPodCostOfMeasurement>,
+    pub costs: Vec<EndpointOrPodCostShare>,
 }
 
 /// The cost of an endpoint or a pod in one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindCost")]
-pub struct EndpointOrPodCostOfMeasurement {
+pub struct EndpointOrPodCostShare {
     /// The cost formatted for display.
     pub text: String,
     /// The share of the service's cost, from 0 to 1.

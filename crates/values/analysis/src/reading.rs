@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    GroupByValues, GroupSampleSums, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushTimesAndSums,
+    GroupByValues, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushSummaries, SampleSumsOfLabelGroup,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{Labels, ProfileType, is_snapshot_type, label_name};
@@ -35,7 +35,7 @@ pub use self::steps::TimeSteps;
 use self::twins::twins_note;
 pub use self::weight_groups::EqualWeightProfiles;
 use self::weight_groups::weigh_snapshots;
-use crate::amount::{format_rate_or_amount_with_unit, format_value};
+use crate::amount::{format_aggregated_value, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
 
@@ -134,7 +134,7 @@ pub struct ProcessPushHistory {
     pub periods: Vec<ConsecutivePushes>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
-    groups: Vec<GroupSampleSums>,
+    groups: Vec<SampleSumsOfLabelGroup>,
     /// The weight of each profile of this process in the average of a snapshot value, such as memory in use. A process that pushes less
     /// often gets a higher weight.
     snapshot_weight: f64,
@@ -218,7 +218,7 @@ impl AggregatedProfileValues {
     ///
     /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `pushes_by_profile_type`
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
-    pub fn new(pushes_by_profile_type: Vec<PushTimesAndSums>, params: ProfileAggregationParams) -> Self {
+    pub fn new(pushes_by_profile_type: Vec<PushSummaries>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
         let are_states =
             is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);
@@ -386,7 +386,7 @@ impl AggregatedProfileValues {
         });
         let text = || {
             let part = format_percent(sum / weighted);
-            let least = format_rate_or_amount_with_unit(sum * self.scale(), &self.rate_unit);
+            let least = format_aggregated_value(sum * self.scale(), &self.rate_unit);
             format!(
                 "The profiles last {part} of the time, and the rate assumes the same load between them. If they hold all the work, it is {least}."
             )
@@ -487,7 +487,7 @@ impl AggregatedProfileValues {
             measure,
             value,
             value_unit: value_unit.clone(),
-            text: format_rate_or_amount_with_unit(value, value_unit),
+            text: format_aggregated_value(value, value_unit),
             per_process,
             together,
             first_ms,

@@ -1,6 +1,6 @@
 //! Formats the text that explains a rate, average or sum, so that the command line and the MCP tools use the same wording.
 
-use crate::amount::{format_count_with_noun, format_rate_or_amount_with_unit, format_value};
+use crate::amount::{format_aggregated_value, format_count_with_noun, format_value};
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 
 /// If at most this many processes ran at once on average, a value such as memory in use is presented as that of one process. The limit is
@@ -20,7 +20,7 @@ pub fn format_aggregation_details(reading: &AggregatedProfileValue, sample_unit:
             )
         }
         AggregationMethod::Average if is_average_of_several_processes(reading) => {
-            let together = format_rate_or_amount_with_unit(reading.together, &reading.value_unit);
+            let together = format_aggregated_value(reading.together, &reading.value_unit);
             format!(" per process ({together} in {} processes together)", (reading.processes * 10.0).round() / 10.0)
         }
         AggregationMethod::Average | AggregationMethod::Sum => String::new(),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::kind::{is_same_measurement, most_common_profile_type};
 use crate::money::{Prices, YearlyCost};
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
@@ -184,13 +184,7 @@ impl CostWithShareOfTotal {
     /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total_of_all_profiles`.
     pub fn new(sum: i64, value: f64, total_of_all_profiles: &AggregatedProfileValue) -> Self {
         let share = if total_of_all_profiles.value == 0.0 { 0.0 } else { value / total_of_all_profiles.value };
-        Self {
-            sum,
-            value,
-            share,
-            text: format_rate_or_amount_with_unit(value, &total_of_all_profiles.value_unit),
-            cost: None,
-        }
+        Self { sum, value, share, text: format_aggregated_value(value, &total_of_all_profiles.value_unit), cost: None }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use flamelake_model::coverage::GroupByValues;
 
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::cost::SampleCost;
 use crate::percent::format_percent;
 use crate::reading::{AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
@@ -50,7 +50,7 @@ impl FilteredProfileAggregates {
 
     /// Returns one row for each combination of values of the `group_by` labels, largest value first. If the query has a stack or span
     /// filter, combinations without matching samples are left out.
-    pub fn groups(&self, group_by: &[String]) -> Vec<(GroupByValues, LabelGroupRow)> {
+    pub fn rows_by_label_group(&self, group_by: &[String]) -> Vec<(GroupByValues, LabelGroupRow)> {
         let restrict = |(group, reading): (GroupByValues, AggregatedProfileValue)| {
             let reading = self.restrict(Some(&group), reading);
             (matches!(self.samples, IncludedSamples::All) || reading.sum != 0).then_some((group, reading))
@@ -73,10 +73,8 @@ impl FilteredProfileAggregates {
     /// Returns the rate, average or sum in each time step of the chart. `group` selects the samples by the values of their group-by labels.
     /// With `None`, all groups count.
     pub fn values_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
-        let series = group.map_or_else(
-            || self.readings.total_values_by_time_step(),
-            |group| self.readings.group_values_by_time_step(group),
-        );
+        let series = group
+            .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         match &self.samples {
             IncludedSamples::All => series,
             IncludedSamples::Stacks { kept, all } => {
@@ -92,8 +90,8 @@ impl FilteredProfileAggregates {
     /// group-by labels. With `None`, all groups count.
     pub fn sample_sums_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
         let sums = group.map_or_else(
-            || self.readings.total_sample_sums_by_time_step(),
-            |group| self.readings.group_sample_sums_by_time_step(group),
+            || self.readings.total_sample_sum_series(),
+            |group| self.readings.sample_sum_series_for_group(group),
         );
         let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {
             return sums;
@@ -138,7 +136,7 @@ impl FilteredProfileAggregates {
                 AggregatedProfileValue { sum, measure, value, value_unit, per_process: value, together: value, ..whole }
             }
         };
-        AggregatedProfileValue { text: format_rate_or_amount_with_unit(part.value, &part.value_unit), ..part }
+        AggregatedProfileValue { text: format_aggregated_value(part.value, &part.value_unit), ..part }
     }
 }
 

@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use flamelake_model::package::{CodeOrigin, origin_of};
 
 /// Waste below this number of cores is not worth an engineer's time.
@@ -106,7 +106,7 @@ impl CpuWaste {
     /// Describes the waste as a phrase that follows the service's name, such as "compiles regular expressions with 12 % of its CPU time …".
     /// The phrase contains [`function_to_investigate`](Self::function_to_investigate).
     pub fn summary(&self) -> String {
-        self.describe(&format!(" ({})", format_rate_or_amount_with_unit(self.cores, "cores")))
+        self.describe(&format!(" ({})", format_aggregated_value(self.cores, "cores")))
     }
 
     fn describe(&self, cores: &str) -> String {

@@ -21,12 +21,12 @@ pub use self::fleet::{
     USAGE_INTERVAL_MS, environment_name_from_labels,
 };
 pub use self::leak::{
-    DetectableLeaks, LEAK_WINDOW_MS, LeakCheckPlan, LeakSite, LeakVerdict, ResourceLeak, find_leak_sites,
+    DetectableLeaks, LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakVerdict, ResourceLeak, list_leak_candidates,
 };
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 pub use self::requests::RequestRateSeries;
-pub use self::search::{REGRESSION_HISTORY_MS, RELEASE_SOAK_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
+pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
 pub use crate::judge::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason};
 pub use crate::judge::subject::MeasuredResource;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_pprof::name_unsymbolised_frame;
+use flamelake_pprof::unsymbolised_frame_name;
 
 use super::tests::{frames, limits, source};
 use crate::{DecodedRequestBody, PushSeries};
@@ -54,7 +54,7 @@ pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<Stri
             let leaf = &frame.locations[frame.stack(*stack)[0] as usize];
             let function = match frame.location_lines(leaf).first() {
                 Some(line) => text(frame.functions[line.function as usize].name).to_owned(),
-                None => name_unsymbolised_frame(text(frame.mappings[leaf.mapping as usize].filename), leaf.address),
+                None => unsymbolised_frame_name(text(frame.mappings[leaf.mapping as usize].filename), leaf.address),
             };
             for (kind, value) in frame.sample_types.iter().zip(values).filter(|(_, value)| **value != 0) {
                 let kind = format!("{}:{}:{}", text(frame.name), text(kind.kind), text(kind.unit));

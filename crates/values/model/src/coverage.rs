@@ -29,7 +29,7 @@ pub type GroupByValues = Vec<Option<String>>;
 
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
-pub struct PushTimesAndSumsQuery {
+pub struct PushSummariesQuery {
     /// The profiles to sum. A matcher on a label of individual samples, such as a thread name, restricts which samples are summed, but not
     /// which pushes are reported. A push without matching samples is reported with a sum of 0.
     pub selection: ProfileSelectionCriteria,
@@ -128,7 +128,7 @@ pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) 
 /// The sums of one process's sample values, for one combination of group-by label values. There is one sum for each run of consecutive
 /// pushes, which a [`ConsecutivePushesSummary`] describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupSampleSums {
+pub struct SampleSumsOfLabelGroup {
     /// The values of the group-by labels.
     pub group: GroupByValues,
     /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
@@ -136,7 +136,7 @@ pub struct GroupSampleSums {
     pub sums: Vec<(u32, i64)>,
 }
 
-impl GroupSampleSums {
+impl SampleSumsOfLabelGroup {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
     pub fn sort_and_merge_sums(sums: &mut Vec<(u32, i64)>) {
         sums.sort_by_key(|(summary, _)| *summary);
@@ -152,16 +152,16 @@ impl GroupSampleSums {
 
 /// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProcessPushTimesAndSums {
+pub struct PushSummariesOfProcess {
     /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels_of`].
     pub labels: Labels,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<ConsecutivePushesSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
-    pub groups: Vec<GroupSampleSums>,
+    pub groups: Vec<SampleSumsOfLabelGroup>,
 }
 
-impl ProcessPushTimesAndSums {
+impl PushSummariesOfProcess {
     fn count_points(&self) -> usize {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
@@ -171,12 +171,12 @@ impl ProcessPushTimesAndSums {
         merge_adjacent_summaries(&mut summaries, cell_ms);
         self.renumber(&summaries);
         other.renumber(&summaries);
-        let by_group = |left: &GroupSampleSums, right: &GroupSampleSums| left.group.cmp(&right.group);
+        let by_group = |left: &SampleSumsOfLabelGroup, right: &SampleSumsOfLabelGroup| left.group.cmp(&right.group);
         self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| GroupSampleSums::sort_and_merge_sums(&mut group.sums));
+        self.groups.iter_mut().for_each(|group| SampleSumsOfLabelGroup::sort_and_merge_sums(&mut group.sums));
         self.summaries = summaries;
     }
 
@@ -189,9 +189,9 @@ impl ProcessPushTimesAndSums {
     }
 }
 
-/// The result of a [`PushTimesAndSumsQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
+/// The result of a [`PushSummariesQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PushTimesAndSums {
+pub struct PushSummaries {
     /// The width in milliseconds of the time buckets ("cells") by which pushes were summarised. It is copied from the query.
     pub cell_ms: i64,
     /// Newly discovered labels that vary between the samples of one push, such as a thread name. The query did not list them in
@@ -202,10 +202,10 @@ pub struct PushTimesAndSums {
     /// snapshots if its profile type implies so, or if the client that pushed it declared so.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
-    pub processes: Vec<ProcessPushTimesAndSums>,
+    pub processes: Vec<PushSummariesOfProcess>,
 }
 
-impl PushTimesAndSums {
+impl PushSummaries {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
     pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(u32, i64)>();
 
@@ -230,8 +230,7 @@ impl PushTimesAndSums {
         self.has_states |= partial_result.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
-        let by_labels =
-            |left: &ProcessPushTimesAndSums, right: &ProcessPushTimesAndSums| left.labels.cmp(&right.labels);
+        let by_labels = |left: &PushSummariesOfProcess, right: &PushSummariesOfProcess| left.labels.cmp(&right.labels);
         self.processes = merge_sorted(processes, partial_result.processes, by_labels, |process, other| {
             process.merge(other, cell_ms);
             true
@@ -241,7 +240,7 @@ impl PushTimesAndSums {
     /// Counts the data points of the result, to compare them with the size limit of a query result. Each process contributes its number of
     /// push summaries or its number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
-        self.processes.iter().map(ProcessPushTimesAndSums::count_points).sum()
+        self.processes.iter().map(PushSummariesOfProcess::count_points).sum()
     }
 }
 
@@ -254,15 +253,15 @@ mod tests {
     const CELL_MS: i64 = 600_000;
 
     /// Builds the coverage of one process from pushes given as `(time in seconds, duration in seconds, group, value)`.
-    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> PushTimesAndSums {
-        let mut all = PushTimesAndSums::new(CELL_MS);
+    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> PushSummaries {
+        let mut all = PushSummaries::new(CELL_MS);
         for &(time, duration, group, value) in pushes {
-            let process = ProcessPushTimesAndSums {
+            let process = PushSummariesOfProcess {
                 labels: Labels::default(),
                 summaries: vec![ConsecutivePushesSummary::from_push(time * 1000, duration * 1_000_000_000)],
-                groups: vec![GroupSampleSums { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
+                groups: vec![SampleSumsOfLabelGroup { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
-            all.merge(PushTimesAndSums { processes: vec![process], ..PushTimesAndSums::new(CELL_MS) });
+            all.merge(PushSummaries { processes: vec![process], ..PushSummaries::new(CELL_MS) });
         }
         all
     }
@@ -284,7 +283,7 @@ mod tests {
         ) {
             let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();
             sorted.sort_unstable();
-            let mut merged = PushTimesAndSums::new(CELL_MS);
+            let mut merged = PushSummaries::new(CELL_MS);
             for source in 0..3 {
                 merged.merge(coverage(&pushes.iter().filter(|it| it.1 == source).map(|it| it.0).collect::<Vec<_>>()));
             }

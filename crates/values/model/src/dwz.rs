@@ -8,14 +8,14 @@ const MARK: &[u8; 8] = b"flk-dwz1";
 
 /// A debug file's reference to its supplementary file, which holds the debug information that it shares with other programs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DwzSupplementLink {
+pub struct SupplementaryDebugFileLink {
     /// Where the supplementary file is installed. A relative path starts at the folder of the file that refers to it.
     pub path: String,
     /// The supplementary file's build id or checksum, in lower-case hex.
     pub id: String,
 }
 
-impl DwzSupplementLink {
+impl SupplementaryDebugFileLink {
     /// Reads the reference to a supplementary file from the ELF section `.gnu_debugaltlink`, or else from DWARF 5's `.debug_sup`. The
     /// callback `section` returns the bytes of the section with a given name.
     pub fn from_elf_sections<'a>(section: impl Fn(&str) -> Option<&'a [u8]>) -> Option<Self> {
@@ -34,11 +34,11 @@ pub fn dwz_supplement_file_id(debug_sup_section: Option<&[u8]>, build_id: Option
 }
 
 /// Parses a `.debug_sup` section: a version, an is-supplementary flag, a path, and a length-prefixed checksum (DWARF 5, section 7.3.6).
-fn read_debug_sup(section: &[u8]) -> Option<(bool, DwzSupplementLink)> {
+fn read_debug_sup(section: &[u8]) -> Option<(bool, SupplementaryDebugFileLink)> {
     let [_, _, is_supplement, rest @ ..] = section else { return None };
     let (path, rest) = split_text(rest)?;
     let (length, rest) = rest.split_first()?;
-    Some((*is_supplement != 0, DwzSupplementLink { path, id: hex::encode(rest.get(..usize::from(*length))?) }))
+    Some((*is_supplement != 0, SupplementaryDebugFileLink { path, id: hex::encode(rest.get(..usize::from(*length))?) }))
 }
 
 fn split_text(bytes: &[u8]) -> Option<(String, &[u8])> {
@@ -66,9 +66,9 @@ mod tests {
     #[test]
     fn both_kinds_of_links_are_read() {
         let link = |name: &str, bytes: &'static [u8]| {
-            DwzSupplementLink::from_elf_sections(|wanted| (wanted == name).then_some(bytes))
+            SupplementaryDebugFileLink::from_elf_sections(|wanted| (wanted == name).then_some(bytes))
         };
-        let expected = Some(DwzSupplementLink { path: "../a.debug".to_owned(), id: "1f00".to_owned() });
+        let expected = Some(SupplementaryDebugFileLink { path: "../a.debug".to_owned(), id: "1f00".to_owned() });
         assert_eq!(link(".gnu_debugaltlink", b"../a.debug\0\x1f\0"), expected);
         assert_eq!(link(".debug_sup", b"\x05\0\0../a.debug\0\x02\x1f\0"), expected);
         assert_eq!(link(".debug_sup", b"\x05\0\0../a.debug\0\x03\x1f\0"), None);

@@ -73,7 +73,7 @@ impl FunctionSeriesQuery {
     /// Returns a copy of this query with one time bucket that spans all the original buckets. For example, a query from 100 to 130 with a
     /// step of 10 gets one bucket from 90 to 130. It starts at 90 because the first original bucket ends at 100.
     #[must_use]
-    pub fn with_single_time_bucket(&self) -> Self {
+    pub fn with_all_buckets_merged(&self) -> Self {
         let last = self.last_point_time();
         let length = last.0.saturating_sub(self.selection.range.start().0);
         self.over(last, last, length.saturating_add(self.step_ms))
@@ -372,8 +372,8 @@ mod tests {
             format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
         };
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
-        assert_eq!(text(query(100, 135, 10).with_single_time_bucket()), "90..130 by 40");
-        assert_eq!(query(100, 135, 10).with_single_time_bucket().last_point_time(), TimestampMs(130));
+        assert_eq!(text(query(100, 135, 10).with_all_buckets_merged()), "90..130 by 40");
+        assert_eq!(query(100, 135, 10).with_all_buckets_merged().last_point_time(), TimestampMs(130));
         assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(10)), "105..135 by 10");
         assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(i64::MAX)), "100..135 by 35");
         assert_eq!(text(query(100, 100, 7).with_buckets_inside_range(5)), "99..100 by 1");

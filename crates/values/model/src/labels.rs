@@ -10,7 +10,7 @@ pub mod label_name {
     /// The service that a profile comes from. Stored data is partitioned by this label.
     pub const SERVICE_NAME: &str = "service_name";
     /// Copy of `service_name`, set by the server.
-    pub const SERVICE_NAME_SERVER_COPY: &str = "__service_name__";
+    pub const INTERNAL_SERVICE_NAME: &str = "__service_name__";
     /// The five-part profile type id, set by the server.
     pub const PROFILE_TYPE: &str = "__profile_type__";
     /// The sample type of a profile, such as `cpu`.

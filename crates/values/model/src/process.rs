@@ -92,7 +92,7 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
         // Terminate each string with 0xff, which never occurs in UTF-8, so that different label sets give different input.
         hash.update(&[0xff]);
     }
-    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant_for_process_fingerprint)
+    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint)
 }
 
 /// Hashes a tenant name, for use in process fingerprints. [`fingerprint_process`] XORs this hash into its result if the process has a
@@ -100,7 +100,7 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
 ///
 /// Only the querier adds tenant labels, so the fingerprints that ingesters and store-gateways compute lack this hash. Before a querier
 /// sends them a fingerprint, it removes the hash with a second XOR.
-pub fn hash_tenant_for_process_fingerprint(tenant: &str) -> u64 {
+pub fn tenant_fingerprint(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }
 

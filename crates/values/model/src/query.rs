@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
+use crate::coverage::{PushSummaries, PushSummariesQuery};
 use crate::function_index::{FunctionSearchQuery, FunctionSearchResult};
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
@@ -19,7 +19,7 @@ use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
 use crate::stack_filter::StackFilter;
 pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
-use crate::top_k::{CallTreeSet, HeaviestNodesRequest, LocalTopK};
+use crate::top_k::{CallTreeSet, HeaviestNodesRequest, LocalTopKTree};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
@@ -90,12 +90,12 @@ pub enum PartialQuery {
         go_pgo: Option<GoPgoOptions>,
         /// The call paths that remain after the final profile has been truncated to its largest nodes. If a stack is deeper than these
         /// paths, the responding server may replace its deeper frames with a placeholder.
-        shown: Option<Arc<LocalTopK>>,
+        shown: Option<Arc<LocalTopKTree>>,
     },
     /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
     /// Requests when each process pushed profiles and how long they lasted, which is needed to compute rates and averages.
-    Coverage(PushTimesAndSumsQuery),
+    Coverage(PushSummariesQuery),
     /// Requests the self value and the total of each selected function over time.
     FunctionSeries(FunctionSeriesQuery),
     /// Requests the functions whose names match a pattern, and the services that run them.
@@ -251,7 +251,7 @@ pub enum PartialResult {
     /// nodes.
     TreeSet(Box<CallTreeSet>),
     /// The result of a `TreeSet` query, if the responding server sent only the call tree nodes with the largest totals.
-    LocalTopK(LocalTopK),
+    LocalTopK(LocalTopKTree),
     /// The result of `FunctionSums`.
     FunctionSums(SelfAndTotalByFunction),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
@@ -259,7 +259,7 @@ pub enum PartialResult {
     /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
     /// The result of `Coverage`.
-    Coverage(PushTimesAndSums),
+    Coverage(PushSummaries),
     /// The result of `FunctionSeries`.
     FunctionSeries(FunctionSeriesResult),
     /// The result of `Functions`.
@@ -278,7 +278,7 @@ impl PartialResult {
         match self {
             Self::TreeSet(own) => tree_set = *own,
             Self::LocalTopK(top) => tree_set.add((&top).into()),
-            Self::Tree(tree) => tree_set.add_already_merged_tree(tree),
+            Self::Tree(tree) => tree_set.add_merged_tree(tree),
             _ => return None,
         }
         Some(tree_set)
@@ -336,8 +336,7 @@ impl PartialResult {
             Self::Functions(index) => index.count_occurrences() * LABELS_BYTES,
             Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
             Self::Coverage(coverage) => {
-                coverage.processes.len() * LABELS_BYTES
-                    + coverage.count_points() * PushTimesAndSums::BYTES_PER_DATA_POINT
+                coverage.processes.len() * LABELS_BYTES + coverage.count_points() * PushSummaries::BYTES_PER_DATA_POINT
             }
             Self::TimeSpan(_) => 0,
         }
@@ -356,7 +355,7 @@ impl PartialResult {
             PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeriesResult::default()),
             PartialQuery::Functions(query) => Self::Functions(FunctionSearchResult::new(query.limit)),
             PartialQuery::Heatmap(_) => Self::Heatmap(Vec::new()),
-            PartialQuery::Coverage(query) => Self::Coverage(PushTimesAndSums::new(query.cell_ms)),
+            PartialQuery::Coverage(query) => Self::Coverage(PushSummaries::new(query.cell_ms)),
             PartialQuery::TimeSpan(_) => Self::TimeSpan(None),
         }
     }

@@ -133,7 +133,7 @@ impl RelabelRules {
 
     /// Applies the rules to `labels` in order. Returns true if the series is kept, and false if a rule drops it. If there is at least one
     /// rule, `labels` is also sorted by name.
-    pub fn relabel_and_report_if_kept(&self, labels: &mut Vec<(String, String)>) -> bool {
+    pub fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
         if self.is_empty() {
             return true;
         }
@@ -257,7 +257,7 @@ mod tests {
         let pair = |pair: &str| pair.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).unwrap();
         let mut labels: Vec<(String, String)> = labels.split_whitespace().map(pair).collect();
         let text = format!("{config:?}");
-        let kept = RelabelRules::new([config]).unwrap().relabel_and_report_if_kept(&mut labels);
+        let kept = RelabelRules::new([config]).unwrap().apply(&mut labels);
         let after: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(if kept { after.join(" ") } else { "dropped".to_owned() }, expected, "{text}");
     }
@@ -319,9 +319,9 @@ mod tests {
             rule.replacement = "x$1".to_owned();
         });
         let mut labels = vec![("a".to_owned(), "1".to_owned())];
-        assert!(RelabelRules::new([write.clone(), keep.clone()]).unwrap().relabel_and_report_if_kept(&mut labels));
+        assert!(RelabelRules::new([write.clone(), keep.clone()]).unwrap().apply(&mut labels));
         let mut labels = vec![("a".to_owned(), "1".to_owned())];
-        assert!(!RelabelRules::new([keep, write]).unwrap().relabel_and_report_if_kept(&mut labels));
+        assert!(!RelabelRules::new([keep, write]).unwrap().apply(&mut labels));
     }
 
     #[test]

@@ -41,16 +41,16 @@ use crate::tree::Tree;
 pub use self::call_trie::{CallTrie, TrieId};
 pub use self::common_paths::CallPathUnion;
 pub use self::function_fold::FunctionSumCalculator;
-pub use self::global::{GlobalTopK, TopKSearchOutcome};
-pub use self::local::{HeaviestNodesRequest, LocalTopK, LocalTopKNode, PrunedTreeSet};
-pub use self::source_tree::CallTreeOfDataSource;
+pub use self::global::{GlobalTopKTree, TopKSearchOutcome};
+pub use self::local::{HeaviestNodesRequest, LocalTopKNode, LocalTopKTree, PrunedTreeSet};
+pub use self::source_tree::PartialCallTree;
 pub use self::whole::{CachedCallTries, CompleteTreeConditions};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
 #[derive(Clone, Debug, Default)]
 pub struct CallTreeSet {
-    trees: Vec<CallTreeOfDataSource>,
+    trees: Vec<PartialCallTree>,
     /// The [estimated](Self::weigh) memory of all trees in `trees`, in bytes.
     bytes: usize,
     /// The sum of all trees that are not stored separately in `trees`. A tree is added here if it arrived already merged, or if it would
@@ -74,17 +74,16 @@ impl CallTreeSet {
 
     /// Like [`memory_bytes`](Self::memory_bytes), but without the memory that merging can need.
     pub fn memory_bytes_without_merge_overhead(&self) -> usize {
-        self.trees.iter().map(CallTreeOfDataSource::own_bytes).sum::<usize>() + self.merged.memory_bytes()
+        self.trees.iter().map(PartialCallTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
     /// Returns the bytes of memory that the trees use, excluding their [call tries](Self::call_tries), which hold the call paths of the
     /// unmerged trees.
     pub fn memory_bytes_without_tries(&self) -> usize {
-        self.trees.iter().map(CallTreeOfDataSource::memory_bytes_without_trie).sum::<usize>()
-            + self.merged.memory_bytes()
+        self.trees.iter().map(PartialCallTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    fn weigh(&self, tree: &CallTreeOfDataSource) -> usize {
+    fn weigh(&self, tree: &PartialCallTree) -> usize {
         tree.own_bytes() + self.demand.estimate_merge_bytes(tree)
     }
 
@@ -95,11 +94,11 @@ impl CallTreeSet {
 
     /// Lists the call trie of each unmerged tree. A call trie holds a tree's call paths without their values.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
-        self.trees.iter().map(CallTreeOfDataSource::trie)
+        self.trees.iter().map(PartialCallTree::trie)
     }
 
     /// Adds a tree without merging it, such as the tree of one service in one block.
-    pub fn add(&mut self, tree: CallTreeOfDataSource) {
+    pub fn add(&mut self, tree: PartialCallTree) {
         if !tree.is_empty() {
             self.bytes += self.weigh(&tree);
             self.trees.push(tree);
@@ -109,7 +108,7 @@ impl CallTreeSet {
     /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `bytes_max`. If the new tree does not fit, it is merged
     /// by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the
     /// trees beyond the limit cost time to merge.
-    pub fn add_within_memory_limit(&mut self, mut tree: CallTreeOfDataSource, bytes_max: usize) {
+    pub fn add_within_memory_limit(&mut self, mut tree: PartialCallTree, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
         // Two kinds of tree stay unmerged even if they exceed the memory limit:
         // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
@@ -127,7 +126,7 @@ impl CallTreeSet {
     }
 
     /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. `cache_entry` is the entry
-    /// that holds this set. Each copied tree [keeps a reference](CallTreeOfDataSource::with_cache_entry) to it, so that the cache, and not
+    /// that holds this set. Each copied tree [keeps a reference](PartialCallTree::with_cache_entry) to it, so that the cache, and not
     /// the query, counts the memory of the shared paths.
     #[must_use]
     pub fn clone_from_cache(
@@ -141,7 +140,7 @@ impl CallTreeSet {
     }
 
     /// Adds a plain [`Tree`], whose nodes are already merged by function name. It is merged with the other such trees of this set.
-    pub fn add_already_merged_tree(&mut self, mut tree: Tree) {
+    pub fn add_merged_tree(&mut self, mut tree: Tree) {
         // Merge the smaller tree into the larger, so that the larger is never in memory twice.
         if self.merged.len() < tree.len() {
             std::mem::swap(&mut self.merged, &mut tree);
@@ -154,7 +153,7 @@ impl CallTreeSet {
     /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `unmerged_bytes_max`. A tree that does not
     /// fit is merged by function name.
     pub fn append(&mut self, other: Self, unmerged_bytes_max: usize) {
-        self.add_already_merged_tree(other.merged);
+        self.add_merged_tree(other.merged);
         for tree in other.trees {
             self.add_within_memory_limit(tree, unmerged_bytes_max);
         }
@@ -208,15 +207,15 @@ impl CallTreeSet {
 
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
     pub fn estimate_top_k_search_bytes(&self, max_nodes: usize) -> usize {
-        let nodes = self.trees.iter().map(CallTreeOfDataSource::len).sum::<usize>() + self.merged.len();
-        // The search first converts `self.merged` to a `CallTreeOfDataSource`, like the other trees. That needs a copy of the tree and
+        let nodes = self.trees.iter().map(PartialCallTree::len).sum::<usize>() + self.merged.len();
+        // The search first converts `self.merged` to a `PartialCallTree`, like the other trees. That needs a copy of the tree and
         // temporary arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 
-    fn into_trees(mut self) -> Vec<CallTreeOfDataSource> {
+    fn into_trees(mut self) -> Vec<PartialCallTree> {
         if !self.merged.is_empty() {
-            self.trees.push(CallTreeOfDataSource::from(&self.merged));
+            self.trees.push(PartialCallTree::from(&self.merged));
         }
         self.trees
     }

@@ -47,7 +47,7 @@ struct TableContent {
     content_hash: [u8; 16],
 }
 
-/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_tables`](Self::load_tables) first, then the other steps in the
+/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_converted_profile`](Self::load_converted_profile) first, then the other steps in the
 /// order listed here.
 #[derive(Debug, Default)]
 pub struct ProfileDecoder {
@@ -91,7 +91,11 @@ impl ProfileDecoder {
     ///
     /// # Errors
     /// If the profile is too large.
-    pub fn load_tables(&mut self, tables: ProfileTables, pprof_bytes_max: usize) -> Result<ProfileStats, DecodeError> {
+    pub fn load_converted_profile(
+        &mut self,
+        tables: ProfileTables,
+        pprof_bytes_max: usize,
+    ) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
         if pprof_bytes_max > 0 && tables.estimated_pprof_bytes() > pprof_bytes_max {
@@ -275,7 +279,7 @@ impl ProfileDecoder {
     ///
     /// # Errors
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
-    pub fn into_profile_frames(
+    pub fn build_profile_frames(
         &mut self,
         grouped_samples: &SamplesGroupedByLabels,
         id: ProfileId,
@@ -306,7 +310,7 @@ impl ProfileDecoder {
             return Ok(Vec::new());
         }
         let split = self.group_samples_by_labels(series_labels)?;
-        self.into_profile_frames(&split, id)
+        self.build_profile_frames(&split, id)
     }
 
     fn texts(&self) -> StringBuffers<'_> {

@@ -55,6 +55,6 @@ pub use split::{LabelledSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofSum;
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
 pub use truncate::ExpectedTruncationResult;
-pub use unnamed::name_unsymbolised_frame;
+pub use unnamed::unsymbolised_frame_name;
 pub use validate::ProfileLimits;
 pub use write::try_append_pprof_metadata;

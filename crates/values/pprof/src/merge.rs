@@ -17,13 +17,13 @@ use crate::error::DecodeError;
 use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
 use crate::scan::ScannedProfile;
-use crate::unnamed::name_unsymbolised_frame;
+use crate::unnamed::unsymbolised_frame_name;
 
 type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
-/// The function name that identifies the locations created by [`PprofBuilder::intern_location_that_encodes_label`].
+/// The function name that identifies the locations created by [`PprofBuilder::intern_label_location`].
 pub const LABEL_MARKER_FUNCTION_NAME: &str = "\0label";
 
 /// A mapping to intern. The fields are those of pprof.
@@ -237,7 +237,7 @@ impl PprofBuilder {
     ///
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
-    pub fn intern_location_that_encodes_label(&mut self, name: &str, value: &str) -> u32 {
+    pub fn intern_label_location(&mut self, name: &str, value: &str) -> u32 {
         self.intern_function_location(FunctionToIntern {
             name: LABEL_MARKER_FUNCTION_NAME,
             system_name: value,
@@ -287,7 +287,7 @@ impl PprofBuilder {
             if lines_start < lines_end {
                 continue;
             }
-            let name = name_unsymbolised_frame(self.strings.get(self.mappings[mapping as usize].filename), address);
+            let name = unsymbolised_frame_name(self.strings.get(self.mappings[mapping as usize].filename), address);
             let function = self.intern_function(FunctionToIntern {
                 name: &name,
                 system_name: &name,

@@ -195,7 +195,7 @@ const SERVER_LABELS: [&str; 11] = [
     label_name::VALUES_ARE_CUMULATIVE,
     label_name::TYPE_OF_EMPTY_PROFILES,
     label_name::ORDER_HINT,
-    label_name::SERVICE_NAME_SERVER_COPY,
+    label_name::INTERNAL_SERVICE_NAME,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
     label_name::SAMPLE_TYPE,

@@ -539,11 +539,11 @@ mod tests {
         let of_message =
             ProfileDecoder::new().decode_to_profile_frames(&tables().encode(), &labels, &limits, id).unwrap();
         let mut decoder = ProfileDecoder::new();
-        let stats = decoder.load_tables(tables(), 0).unwrap();
+        let stats = decoder.load_converted_profile(tables(), 0).unwrap();
         decoder.validate(&limits).unwrap();
         assert_eq!((stats.samples, decoder.normalise()), (2, 2));
         let split = decoder.group_samples_by_labels(&labels).unwrap();
-        assert_eq!(decoder.into_profile_frames(&split, id).unwrap(), of_message);
+        assert_eq!(decoder.build_profile_frames(&split, id).unwrap(), of_message);
         assert_eq!(of_message.len(), 1);
     }
 

@@ -2,7 +2,7 @@
 
 /// Returns a name such as `shop!0x401136`, or `[shop]` without an address, or `[unknown]` if both are missing. `binary` is the mapping's
 /// path.
-pub fn name_unsymbolised_frame(binary: &str, address: u64) -> String {
+pub fn unsymbolised_frame_name(binary: &str, address: u64) -> String {
     let file = binary.rsplit(['/', '\\']).next().unwrap_or(binary);
     match (file, address) {
         ("", 0) => "[unknown]".to_owned(),
@@ -16,7 +16,7 @@ pub fn name_unsymbolised_frame(binary: &str, address: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::name_unsymbolised_frame;
+    use super::unsymbolised_frame_name;
 
     #[test]
     fn names() {
@@ -29,7 +29,7 @@ mod tests {
             ("", 0x10, "0x10"),
             ("", 0, "[unknown]"),
         ] {
-            assert_eq!(name_unsymbolised_frame(binary, address), name);
+            assert_eq!(unsymbolised_frame_name(binary, address), name);
         }
     }
 }

@@ -118,14 +118,14 @@ pub struct DataRemainingAfterDeletion {
     /// A second delete request that would remove the hourly sums which this request kept. An hourly sum combines an hour of profiles from
     /// many processes. The field is absent if no hourly sums were kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub whole_hours: Option<DeleteRequestForHourlySums>,
+    pub whole_hours: Option<HourlySumsDeleteRequest>,
 }
 
 /// The selector and the time range for a second delete request, which removes the hourly sums that the first request kept. An hourly sum
 /// combines an hour of profiles from many processes. Removing it therefore also removes data that the first request did not match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WholeHours")]
-pub struct DeleteRequestForHourlySums {
+pub struct HourlySumsDeleteRequest {
     /// A label selector that matches only hourly sums, and no individual profiles. An hourly sum combines an hour of profiles from many
     /// processes.
     pub selector: String,

@@ -52,7 +52,7 @@ pub struct FunctionTimeline {
     pub totals: Vec<i64>,
     /// The totals for each combination of group-by label values. Empty unless the request groups by a label.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<GroupTotals>,
+    pub groups: Vec<LabelGroupTotals>,
     pub functions: Vec<FunctionValuesOverTime>,
     /// How many functions were found before the list was truncated to the requested limit.
     pub found: usize,
@@ -60,7 +60,7 @@ pub struct FunctionTimeline {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "GroupTotals")]
-pub struct GroupTotals {
+pub struct LabelGroupTotals {
     pub group: BTreeMap<String, String>,
     pub totals: Vec<i64>,
 }

@@ -96,8 +96,8 @@ pub struct ServiceIngestionTotals {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Cardinality")]
 pub struct IngestionCardinalityReport {
-    pub services: ActiveCountWithLimit,
-    pub series: ActiveCountWithLimit,
+    pub services: CardinalityUsage,
+    pub series: CardinalityUsage,
     /// The number of active series that have a per-thread or similar label, such as `thread.id`. The count in `series` ignores such labels.
     pub thread_series: usize,
     /// The number of series whose profiles have no samples, such as those of idle processes.
@@ -111,7 +111,7 @@ pub struct IngestionCardinalityReport {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ActiveCount")]
-pub struct ActiveCountWithLimit {
+pub struct CardinalityUsage {
     pub active: usize,
     /// The tenant's limit for `active`, which counts either its active services or its active series. 0 means no limit, in which case the
     /// server stops counting at 2,000,000.

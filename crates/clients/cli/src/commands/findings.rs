@@ -65,7 +65,7 @@ impl Findings {
                 let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
                 // Dismissing or restoring a finding does not return the resource prices on which its cost estimate is based. Request the
                 // service's list of findings to get them.
-                FindingList { findings: vec![changed], total: 1, ..client.findings(&request).await? }
+                FindingList { findings: vec![changed], total: 1, ..client.list_findings(&request).await? }
             }
             None => self.list(&client).await?,
         };
@@ -92,7 +92,7 @@ impl Findings {
         }
         let limit = self.rows.unwrap_or(if self.output == CliOutputFormat::Table { ROWS } else { FINDINGS_MAX });
         let kind = self.kind.as_deref().unwrap_or_default().to_ascii_lowercase();
-        Ok(client.findings(&FindingsRequest { service, kind, all: self.all, limit }).await?)
+        Ok(client.list_findings(&FindingsRequest { service, kind, all: self.all, limit }).await?)
     }
 
     fn draw(&self, list: &FindingList, client: &Client) -> String {

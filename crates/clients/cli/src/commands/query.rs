@@ -231,7 +231,7 @@ async fn execute(
     match command {
         QueryCommand::Types { which } => {
             let queries = ask(&which).await?;
-            names::list(&view, &queries, "profile_type", queries.profile_types_matching_wanted_type().await?).await
+            names::list(&view, &queries, "profile_type", queries.matching_profile_types().await?).await
         }
         QueryCommand::Labels { name: None, which } => {
             let queries = ask(&which).await?;

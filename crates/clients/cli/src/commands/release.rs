@@ -132,7 +132,7 @@ impl Release {
             return Ok(String::new());
         }
         let request = FindingsRequest { service: self.service.clone(), ..FindingsRequest::default() };
-        Ok(screen.paragraph(&client.findings(&request).await?.price_note, 0))
+        Ok(screen.paragraph(&client.list_findings(&request).await?.price_note, 0))
     }
 
     /// Fetches the release. With `--wait`, polls until it has a verdict or the timeout expires.

@@ -1,6 +1,6 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::topic::measurement_display_name;
 use flamelake_analysis::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MeasurementOverview, MissingProfileKind,
@@ -71,7 +71,7 @@ fn draw_lead(lead: &InvestigationHint, screen: &Screen) -> String {
 }
 
 fn draw_kind(kind: &MeasurementOverview, zone: Zone, screen: &Screen) -> String {
-    let format = |value| format_rate_or_amount_with_unit(value, &kind.total.value_unit);
+    let format = |value| format_aggregated_value(value, &kind.total.value_unit);
     let mut out = heading(&format!("{}: {}", kind.title, kind.total.text), screen);
     out += &format!("  {}\n", draw_chart(&kind.series, screen));
     if let Some((usual, deviation)) = kind.usual.zip(kind.deviations.first()) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::AggregatedProfileValue;
 use flamelake_analysis::reading_text::value_in_profile_unit;
 use flamelake_analysis::report::AggregatedProfileReport;
@@ -43,10 +43,8 @@ pub(crate) fn series(report: &AggregatedProfileReport, columns: usize, head: &st
         return "no samples\n".to_owned();
     }
     let peak = lines.iter().flat_map(|line| line.values).flatten().copied().fold(0.0, f64::max);
-    let mut out = format!(
-        "{head}, peak {}\n",
-        value_text(&format_rate_or_amount_with_unit(peak, &report.total.value_unit), screen)
-    );
+    let mut out =
+        format!("{head}, peak {}\n", value_text(&format_aggregated_value(peak, &report.total.value_unit), screen));
     let width = value_columns(lines.iter().map(|line| &line.reading.text));
     for line in &lines {
         let spark = spark(line.values, columns, peak, screen);

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::compare::{Comparison, FunctionSharesOfTotalCost};
+use flamelake_analysis::compare::{Comparison, FunctionCostShares};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -22,7 +22,7 @@ pub(crate) fn colour(percentage_points: f64) -> &'static str {
 }
 
 /// Returns the changes as rows for JSON and CSV.
-pub(crate) fn rows(changes: &[FunctionSharesOfTotalCost]) -> Rows {
+pub(crate) fn rows(changes: &[FunctionCostShares]) -> Rows {
     let mut rows = Rows::new(&[
         "function",
         "self_percent_before",
@@ -33,7 +33,7 @@ pub(crate) fn rows(changes: &[FunctionSharesOfTotalCost]) -> Rows {
         "same_work_change_percent",
         "same_work_amount",
     ]);
-    for FunctionSharesOfTotalCost { function, own, total, same_work } in changes {
+    for FunctionCostShares { function, own, total, same_work } in changes {
         let percents =
             [own[0], own[1], own[1] - own[0], total[0], total[1], same_work.change].map(|part| json!(part * 100.0));
         rows.push([&[json!(function)], &percents[..], &[json!(same_work.amount)]].concat());
@@ -47,7 +47,7 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
     let same = if found.same_load { "SAME LOAD" } else { "SAME WORK" };
     let mut out =
         format!("{same}  {:>8} {:>8} {:>8}  {:>8} {:>8}  FUNCTION\n", "SHARE", "BEFORE", "AFTER", "TOTAL", "AFTER");
-    for FunctionSharesOfTotalCost { function, own, total, same_work } in found.functions.iter().take(rows) {
+    for FunctionCostShares { function, own, total, same_work } in found.functions.iter().take(rows) {
         let [own, total] = [own, total].map(|shares| shares.map(|share| share * 100.0));
         let points = same_work.change * 100.0;
         let _ = writeln!(
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn the_change_for_the_same_work_leads_and_shares_follow() {
-        let shares = |function: &str, own, change| FunctionSharesOfTotalCost {
+        let shares = |function: &str, own, change| FunctionCostShares {
             function: function.to_owned(),
             own,
             total: own,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{
     AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow,
@@ -16,7 +16,7 @@ use super::terminal::Screen;
 use super::top::{group_rows, groups, top, top_rows};
 
 fn reading(measure: AggregationMethod, sum: i64, value: f64, value_unit: &str) -> AggregatedProfileValue {
-    let text = format_rate_or_amount_with_unit(value, value_unit);
+    let text = format_aggregated_value(value, value_unit);
     let value_unit = value_unit.to_owned();
     AggregatedProfileValue {
         measure,

@@ -1,6 +1,6 @@
 //! `cost_over_time`: the cost of a service or a function as a time series, which shows when a change began.
 
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{AggregatedProfileReport, LabelGroupRow};
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
@@ -128,10 +128,10 @@ fn rows(columns: &[Column], report: &AggregatedProfileReport) -> Vec<Row> {
         for Column { whole, values, sums, .. } in columns {
             let value = values.get(at).copied().flatten();
             let sum = sums.get(at).copied().flatten();
-            texts.push(value.map_or_else(
-                || "-".to_owned(),
-                |value| escape(&format_rate_or_amount_with_unit(value, &whole.value_unit)),
-            ));
+            texts.push(
+                value
+                    .map_or_else(|| "-".to_owned(), |value| escape(&format_aggregated_value(value, &whole.value_unit))),
+            );
             costs.push(value.map_or(Value::Null, |value| cost(whole.measure, sum.unwrap_or(0), value)));
             readings.push(value.map_or(Value::Null, reading));
         }

@@ -42,8 +42,10 @@ impl ToolCall for ListFindings {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let service = self.service.trim().to_owned();
         let kind = self.kind.trim().to_ascii_lowercase();
-        let list =
-            context.client.findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX }).await?;
+        let list = context
+            .client
+            .list_findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX })
+            .await?;
         let mut page = Page::new(self.max_bytes, Link::view("services").to_url(&context.site));
         let which = if self.all { "findings" } else { "open findings" };
         page.line(&match list.total {

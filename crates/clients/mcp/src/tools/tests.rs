@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::compare::{Comparison, CostChangeAtEqualWork, FunctionCostChange};
 use flamelake_analysis::overview::{
     EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, ProfileQueryLink,
@@ -154,7 +154,7 @@ fn report(form: &Form) -> AggregatedProfileReport {
     let sum = 100 * SECOND;
     let range = (form.number("from").unwrap(), form.number("until").unwrap());
     let value = sum as f64 * factor;
-    let text = format_rate_or_amount_with_unit(value, value_unit);
+    let text = format_aggregated_value(value, value_unit);
     let value_unit = value_unit.to_owned();
     let whole = AggregatedProfileValue {
         sum,

@@ -1,7 +1,9 @@
 //! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
 //! It also converts the filters that select profiled processes.
 
-use flamelake_model::coverage::{ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums};
+use flamelake_model::coverage::{
+    ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, SampleSumsOfLabelGroup,
+};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::{Labels, StatusError};
 
@@ -45,8 +47,8 @@ impl From<v1::ProcessFilter> for ProcessFilter {
     }
 }
 
-impl From<PushTimesAndSums> for partial_result::Coverage {
-    fn from(coverage: PushTimesAndSums) -> Self {
+impl From<PushSummaries> for partial_result::Coverage {
+    fn from(coverage: PushSummaries) -> Self {
         Self {
             cell_ms: coverage.cell_ms,
             new_sample_labels: encode_sample_labels(&coverage.new_sample_labels),
@@ -56,7 +58,7 @@ impl From<PushTimesAndSums> for partial_result::Coverage {
     }
 }
 
-impl TryFrom<partial_result::Coverage> for PushTimesAndSums {
+impl TryFrom<partial_result::Coverage> for PushSummaries {
     type Error = StatusError;
 
     fn try_from(coverage: partial_result::Coverage) -> Result<Self, StatusError> {
@@ -67,14 +69,14 @@ impl TryFrom<partial_result::Coverage> for PushTimesAndSums {
             processes: coverage
                 .processes
                 .into_iter()
-                .map(ProcessPushTimesAndSums::try_from)
+                .map(PushSummariesOfProcess::try_from)
                 .collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<ProcessPushTimesAndSums> for v1::ProcessCoverage {
-    fn from(process: ProcessPushTimesAndSums) -> Self {
+impl From<PushSummariesOfProcess> for v1::ProcessCoverage {
+    fn from(process: PushSummariesOfProcess) -> Self {
         let summary = |ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| {
             process_coverage::Burst {
                 first_ms,
@@ -85,7 +87,7 @@ impl From<ProcessPushTimesAndSums> for v1::ProcessCoverage {
                 duration_ns,
             }
         };
-        let group = |GroupSampleSums { group, sums }| {
+        let group = |SampleSumsOfLabelGroup { group, sums }| {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
@@ -97,7 +99,7 @@ impl From<ProcessPushTimesAndSums> for v1::ProcessCoverage {
     }
 }
 
-impl TryFrom<v1::ProcessCoverage> for ProcessPushTimesAndSums {
+impl TryFrom<v1::ProcessCoverage> for PushSummariesOfProcess {
     type Error = StatusError;
 
     fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {
@@ -118,7 +120,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessPushTimesAndSums {
             timed_pushes: summary.timed_pushes,
             duration_ns: summary.duration_ns,
         };
-        let group = |sums: process_coverage::Sums| GroupSampleSums {
+        let group = |sums: process_coverage::Sums| SampleSumsOfLabelGroup {
             group: sums.group.into_iter().map(|value| value.value).collect(),
             sums: sums.bursts.into_iter().zip(sums.sums).collect(),
         };

@@ -1,16 +1,16 @@
-//! Converts `LocalTopK` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. The first
+//! Converts `LocalTopKTree` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. The first
 //! holds the costliest call tree nodes that one ingester or store-gateway has found. The second is the querier's request for such nodes.
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{HeaviestNodesRequest, LocalTopK, LocalTopKNode};
+use flamelake_model::top_k::{HeaviestNodesRequest, LocalTopKNode, LocalTopKTree};
 use flamelake_model::{StatusError, common_divisor};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 
-impl From<&LocalTopK> for v1::Treetop {
-    fn from(top: &LocalTopK) -> Self {
+impl From<&LocalTopKTree> for v1::Treetop {
+    fn from(top: &LocalTopKTree) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
         // Builds one column of the message, with one cost per node. To save space, the column is left empty if all its entries would be 0.
@@ -31,7 +31,7 @@ impl From<&LocalTopK> for v1::Treetop {
     }
 }
 
-impl TryFrom<v1::Treetop> for LocalTopK {
+impl TryFrom<v1::Treetop> for LocalTopKTree {
     type Error = StatusError;
 
     fn try_from(top: v1::Treetop) -> Result<Self, StatusError> {
@@ -45,7 +45,7 @@ impl TryFrom<v1::Treetop> for LocalTopK {
                 rest: number(&top.rests, at)?,
             })
         };
-        // If a column is malformed, `nodes` stays empty, and `LocalTopK::new` then returns the error.
+        // If a column is malformed, `nodes` stays empty, and `LocalTopKTree::new` then returns the error.
         let nodes = (0..top.parent_distances.len()).map(node).collect::<Option<Vec<_>>>().unwrap_or_default();
         Self::new(top.names, nodes, top.bound)
     }
@@ -61,7 +61,7 @@ impl TryFrom<kind::Demand> for HeaviestNodesRequest {
     type Error = StatusError;
 
     fn try_from(demand: kind::Demand) -> Result<Self, StatusError> {
-        let listed = demand.listed.map(LocalTopK::try_from).transpose()?.map(Arc::new);
+        let listed = demand.listed.map(LocalTopKTree::try_from).transpose()?.map(Arc::new);
         Ok(Self {
             heaviest: usize::try_from(demand.heaviest).unwrap_or(usize::MAX),
             floor: demand.floor,
@@ -79,11 +79,11 @@ mod tests {
     fn a_column_of_zeros_is_left_out_and_a_short_one_is_refused() {
         for (value, rest) in [(0, 0), (6, 0), (0, 9), (6, 9)] {
             let nodes = vec![LocalTopKNode::default(), LocalTopKNode { parent: 0, name: 0, value, rest }];
-            let top = LocalTopK::new(vec!["a".to_owned()], nodes, 0).unwrap();
+            let top = LocalTopKTree::new(vec!["a".to_owned()], nodes, 0).unwrap();
             let sent = v1::Treetop::from(&top);
             assert_eq!((sent.values.is_empty(), sent.rests.is_empty()), (value == 0, rest == 0));
-            assert!(LocalTopK::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
-            assert_eq!(LocalTopK::try_from(sent), Ok(top));
+            assert!(LocalTopKTree::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
+            assert_eq!(LocalTopKTree::try_from(sent), Ok(top));
         }
     }
 }

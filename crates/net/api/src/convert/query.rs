@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::PushTimesAndSumsQuery;
+use flamelake_model::coverage::PushSummariesQuery;
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
@@ -157,7 +157,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                     keep_locations: pgo.keep_locations,
                     aggregate_callees: pgo.aggregate_callees,
                 });
-                let shown = shown.map(flamelake_model::top_k::LocalTopK::try_from).transpose()?.map(Into::into);
+                let shown = shown.map(flamelake_model::top_k::LocalTopKTree::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
             Kind::TimeSeries(series) => {
@@ -193,7 +193,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 check_step(cell_ms)?;
                 let profile_ids = filter.profile_ids;
                 let sample_labels = decode_sample_labels(&sample_labels);
-                Self::Coverage(PushTimesAndSumsQuery {
+                Self::Coverage(PushSummariesQuery {
                     selection,
                     profile_ids,
                     group_by,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use flamelake_model::top_k::{
-    CachedCallTries, CallTreeOfDataSource, CallTreeSet, CallTrie, CompleteTreeConditions, HeaviestNodesRequest, TrieId,
+    CachedCallTries, CallTreeSet, CallTrie, CompleteTreeConditions, HeaviestNodesRequest, PartialCallTree, TrieId,
 };
 use flamelake_model::{ExactDivisor, StatusError, common_divisor};
 
@@ -30,11 +30,11 @@ impl From<partial_query::WholeTrees> for CompleteTreeConditions {
 
 /// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
 /// cached a trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[CallTreeOfDataSource], known: &CachedCallTries) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[PartialCallTree], known: &CachedCallTries) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &CallTreeOfDataSource, known: &CachedCallTries) -> v1::TrieValues {
+fn encode_tree(tree: &PartialCallTree, known: &CachedCallTries) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
@@ -65,7 +65,7 @@ pub(super) fn decode_trees(
     Ok(trees)
 }
 
-fn decode_tree(sent: v1::TrieValues, known: &Arc<CachedCallTries>) -> Result<CallTreeOfDataSource, StatusError> {
+fn decode_tree(sent: v1::TrieValues, known: &Arc<CachedCallTries>) -> Result<PartialCallTree, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
@@ -83,7 +83,7 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<CachedCallTries>) -> Result<Cal
     for value in &mut values {
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
-    let tree = CallTreeOfDataSource::from_sorted_values(trie, &nodes, &values);
+    let tree = PartialCallTree::from_sorted_values(trie, &nodes, &values);
     Ok(if is_known { tree.with_cache_entry(Arc::<CachedCallTries>::clone(known)) } else { tree })
 }
 

@@ -39,18 +39,21 @@ impl dyn Broadcaster {
         topic: BroadcastTopic,
         request: &impl Serialize,
     ) -> Vec<(String, Result<A, StatusError>)> {
-        let answers = self.ask_in_json(topic, to_json(request)).await;
-        answers.into_iter().map(|(member, answer)| (member, answer.and_then(|json| from_json(&json)))).collect()
+        let answers = self.ask_in_json(topic, encode_broadcast_json(request)).await;
+        answers
+            .into_iter()
+            .map(|(member, answer)| (member, answer.and_then(|json| decode_broadcast_json(&json))))
+            .collect()
     }
 }
 
 /// Encodes a broadcast request, or a response to one, as JSON.
-pub fn to_json(value: &impl Serialize) -> Vec<u8> {
+pub fn encode_broadcast_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("strings, numbers and lists always serialise")
 }
 
 /// Decodes a broadcast request, or a response to one, from JSON.
-pub fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, StatusError> {
+pub fn decode_broadcast_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, StatusError> {
     serde_json::from_slice(json).map_err(|error| {
         StatusError::unimplemented(format!(
             "cannot decode a message from another cluster member, which probably runs a different release: {error}"

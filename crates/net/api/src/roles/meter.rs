@@ -90,7 +90,7 @@ impl UsageMeter {
     }
 
     /// Adds these usage counters to `days`, for one tenant or, if `tenant` is `None`, for all.
-    pub fn add_counters_to_days(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
+    pub fn add_to_daily_usage(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
         self.days
             .lock()
             .iter()
@@ -134,7 +134,7 @@ mod tests {
         }
         meter.record_usage(0, &TenantId::parse("quiet").unwrap(), "shop", |_| {});
         let mut days = BTreeMap::new();
-        meter.add_counters_to_days(&mut days, Some("quiet"));
+        meter.add_to_daily_usage(&mut days, Some("quiet"));
         assert_eq!(days[&0].0["quiet"].keys().collect::<Vec<_>>(), ["shop"]);
     }
 }

@@ -4,7 +4,7 @@
 //! The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
-use flamelake_model::coverage::PushTimesAndSums;
+use flamelake_model::coverage::PushSummaries;
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
@@ -113,5 +113,5 @@ pub trait ProfileQueryRunner: TimeWindowTotalsReader {
         selection: ProfileSelectionCriteria,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(PushTimesAndSums, SampleLabelNames), StatusError>;
+    ) -> Result<(PushSummaries, SampleLabelNames), StatusError>;
 }

@@ -6,7 +6,7 @@ use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{FlushedLogPosition, IngesterQuery};
 use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{
-    ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
+    ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, PushSummariesQuery, SampleSumsOfLabelGroup,
 };
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
@@ -23,8 +23,8 @@ use flamelake_model::query::{
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::{
-    CachedCallTries, CallTreeOfDataSource, CallTreeSet, CompleteTreeConditions, HeaviestNodesRequest, LocalTopK,
-    LocalTopKNode, TrieId,
+    CachedCallTries, CallTreeSet, CompleteTreeConditions, HeaviestNodesRequest, LocalTopKNode, LocalTopKTree,
+    PartialCallTree, TrieId,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -65,13 +65,13 @@ fn sample_labels() -> SampleLabelNames {
     labels
 }
 
-fn coverage() -> PushTimesAndSums {
+fn coverage() -> PushSummaries {
     let summary =
         ConsecutivePushesSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
-    let groups = vec![GroupSampleSums { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
+    let groups = vec![SampleSumsOfLabelGroup { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
     let processes =
-        vec![ProcessPushTimesAndSums { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
-    PushTimesAndSums { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
+        vec![PushSummariesOfProcess { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
+    PushSummaries { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
 fn functions(functions: FunctionSelector) -> PartialQuery {
@@ -84,10 +84,10 @@ fn functions(functions: FunctionSelector) -> PartialQuery {
     })
 }
 
-fn local_top_k() -> LocalTopK {
+fn local_top_k() -> LocalTopKTree {
     let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    LocalTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    LocalTopKTree::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
 fn whole_trees() -> CompleteTreeConditions {
@@ -160,7 +160,7 @@ fn queries() -> Vec<PartialQuery> {
             kind: HeatmapDotKind::Span,
             labels: true,
         }),
-        PartialQuery::Coverage(PushTimesAndSumsQuery {
+        PartialQuery::Coverage(PushSummariesQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: vec![ProfileId([7; 16])],
@@ -332,7 +332,7 @@ fn answers_survive_in_pieces() {
 fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
-    let source = CallTreeOfDataSource::from(&tree);
+    let source = PartialCallTree::from(&tree);
     let asking = |known: CachedCallTries| {
         let demand = HeaviestNodesRequest {
             whole: Some(CompleteTreeConditions { known: known.into(), ..whole_trees() }),

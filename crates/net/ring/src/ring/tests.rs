@@ -141,7 +141,7 @@ async fn lost_leases_and_wiped_keys_come_back() {
     wait_until_stored(&cluster.store, 2).await;
     assert_eq!(cluster.ring.handle().snapshot().member_list_version(), before.member_list_version());
 
-    cluster.store.simulate_loss_of_all_keys();
+    cluster.store.simulate_data_loss();
     wait_until_stored(&cluster.store, 2).await;
     let after = cluster.until(|snapshot| snapshot.member_list_version() > before.member_list_version()).await;
     assert_eq!(ids(&after), ["a", "b"]);
@@ -173,7 +173,7 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
             }
         })
     };
-    cluster.store.simulate_loss_of_all_keys();
+    cluster.store.simulate_data_loss();
     let restored = |snapshot: &RingSnapshot| {
         snapshot.member_list_version() > before.member_list_version() + 2 && ids(snapshot).contains(&"b")
     };

@@ -82,7 +82,7 @@ async fn show(
             "the id of the delete request is invalid: GET /api/v1/delete lists the existing requests with their ids",
         )
     })?;
-    match deletes.compactor.status_of_delete_request(&tenant, id).await.map_err(to_client_error)? {
+    match deletes.compactor.delete_request_status(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),
         None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete request with the id {id} exists"))),
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
     self, BlockEmptiedByDelete, DELETE_FORMAT_VERSION, DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, DeleteUndoRecord,
-    EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, verify_and_decode,
+    EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, decode_delete_record,
 };
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
@@ -138,7 +138,7 @@ pub(super) struct DeleteFolder {
 
 impl DeleteFolder {
     pub(super) fn new(bucket: &Bucket, tenant: &TenantId, id: Ulid) -> Self {
-        Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::deletes_folder(tenant)), id }
+        Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::delete_requests_folder(tenant)), id }
     }
 
     /// Lists a tenant's delete requests by id, each with the names of the files in its folder. Folders in which the request itself is not
@@ -147,7 +147,7 @@ impl DeleteFolder {
         bucket: &Bucket,
         tenant: &TenantId,
     ) -> Result<BTreeMap<Ulid, BTreeSet<String>>, DeleteError> {
-        let prefix = delete_objects::deletes_folder(tenant);
+        let prefix = delete_objects::delete_requests_folder(tenant);
         let entries = bucket.list(&prefix).await;
         let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
         let mut found: BTreeMap<Ulid, BTreeSet<String>> = BTreeMap::new();
@@ -203,7 +203,7 @@ impl DeleteFolder {
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DeleteError> {
         let key = format!("{}{name}", self.prefix);
         match self.bucket.get(&key).await {
-            Ok(bytes) => verify_and_decode(&bytes).map(Some).map_err(|reason| DeleteError::Damaged { key, reason }),
+            Ok(bytes) => decode_delete_record(&bytes).map(Some).map_err(|reason| DeleteError::Damaged { key, reason }),
             Err(StorageError::NotFound { .. }) => Ok(None),
             Err(source) => Err(DeleteError::Storage { key, source }),
         }
@@ -276,5 +276,5 @@ impl DeleteFolder {
 }
 
 fn encode(object: &impl Serialize) -> Bytes {
-    delete_objects::encode_with_checksum(object).into()
+    delete_objects::encode_delete_record(object).into()
 }

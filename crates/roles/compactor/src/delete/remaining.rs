@@ -11,7 +11,7 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, TenantId, TimestampMs, TimestampNs, hourly, label_name};
-use flamelake_wire::deletes::{DataRemainingAfterDeletion, DeleteRequestForHourlySums};
+use flamelake_wire::deletes::{DataRemainingAfterDeletion, HourlySumsDeleteRequest};
 
 use crate::Compactor;
 use crate::error::MergeError;
@@ -144,7 +144,7 @@ impl KeptSums {
         ))
     }
 
-    fn whole_hours(&self, asked: &Selector) -> Option<DeleteRequestForHourlySums> {
+    fn whole_hours(&self, asked: &Selector) -> Option<HourlySumsDeleteRequest> {
         let (start, last) = self.hours?;
         let known = asked.matchers().iter().filter(|matcher| !self.lost_labels.contains(matcher.name()));
         let escape = |name: &String| -> String {
@@ -161,6 +161,6 @@ impl KeptSums {
         let only_sums = Matcher::new(label_name::HOURLY_SUM_WEIGHT, MatchOp::NotEqual, "").ok();
         let added = Selector::from_matchers(services.into_iter().chain(only_sums).collect());
         let selector = Selector::from_matchers(known.cloned().collect()).and(added).to_string();
-        Some(DeleteRequestForHourlySums { selector, start, end: last + HOUR_MS - 1 })
+        Some(HourlySumsDeleteRequest { selector, start, end: last + HOUR_MS - 1 })
     }
 }

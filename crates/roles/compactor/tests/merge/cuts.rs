@@ -20,7 +20,7 @@ async fn cut(world: &World) -> bool {
 async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lost() {
     let world = world_with_blocks(&blocks("a_cut_changes_no_answer", 2)).await;
     let before = world.some_answers().await;
-    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Put, "block.json", 1, 1, StorageFault::Fail);
+    world.faults.inject_for_matching_keys(StorageOperation::Put, "block.json", 1, 1, StorageFault::Fail);
     assert!(!cut(&world).await);
     world.lose_catalog().await;
     assert_eq!(world.some_answers().await, before);

@@ -48,7 +48,7 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
 pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteRequestStatus {
     for _ in 0..10 {
         let left = world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
-        let status = world.compactor.status_of_delete_request(&world.tenant, id).await.unwrap().unwrap();
+        let status = world.compactor.delete_request_status(&world.tenant, id).await.unwrap().unwrap();
         assert_eq!(left == 0, status.state == DeleteRequestState::Done);
         if left == 0 {
             return status;
@@ -106,7 +106,7 @@ async fn everything_of_a_tenant_goes_and_nothing_of_others() {
     assert!(world.state().await.blocks.is_empty());
     assert!(world.bucket.list(&format!("tenants/{}/blocks/", world.tenant)).await.unwrap().is_empty());
     check(&other.answers().await, &before, "of the other tenant");
-    assert!(other.compactor.status_of_delete_request(&other.tenant, status.id).await.unwrap().is_none());
+    assert!(other.compactor.delete_request_status(&other.tenant, status.id).await.unwrap().is_none());
     assert!(other.compactor.list_delete_requests(&other.tenant, 10).await.unwrap().is_empty());
 }
 
@@ -155,7 +155,7 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     assert!(world.compactor.advance_tenant_deletes(&world.tenant).await.is_err());
     world.ingester.is_dead.store(false, Ordering::Relaxed);
     // Set the fence but fail the rewrite. Then add blocks and merge before the rewrite runs.
-    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Put, "blocks/", 0, 1, StorageFault::Fail);
+    world.faults.inject_for_matching_keys(StorageOperation::Put, "blocks/", 0, 1, StorageFault::Fail);
     let _ = world.compactor.advance_tenant_deletes(&world.tenant).await;
     world.faults.clear();
     for _ in 0..2 {
@@ -190,7 +190,7 @@ async fn a_failure_at_any_write_of_a_delete_loses_and_doubles_nothing() {
                 for block in blocks {
                     world.add(block, 0).await;
                 }
-                world.faults.inject_into_requests_for_matching_keys(operation, "", skip, 1, fault.clone());
+                world.faults.inject_for_matching_keys(operation, "", skip, 1, fault.clone());
                 let created = world.compactor.create_delete_request(&world.tenant, &request()).await;
                 let _ = world.compactor.advance_tenant_deletes(&world.tenant).await;
                 world.sweep_after(LONG).await;

@@ -159,7 +159,7 @@ async fn a_failure_at_any_write_loses_and_doubles_nothing() {
                 }
                 let before = world.answers().await;
                 let times = if operation == StorageOperation::Create { 5 } else { 1 };
-                world.faults.inject_into_requests_for_matching_keys(operation, "", skip, times, fault.clone());
+                world.faults.inject_for_matching_keys(operation, "", skip, times, fault.clone());
                 // This may fail, or discover that the commit succeeded after all.
                 let _ = world.compactor.compact_tenant(&world.tenant).await;
                 world.faults.clear();
@@ -181,7 +181,7 @@ async fn a_merge_dropped_at_any_write_loses_and_doubles_nothing() {
             world.add(random_block(&mut rng), 0).await;
         }
         let before = world.answers().await;
-        world.faults.inject_into_requests_for_matching_keys(operation, "", skip, 1, StorageFault::Hang);
+        world.faults.inject_for_matching_keys(operation, "", skip, 1, StorageFault::Hang);
         // The paused clock advances only when the merge hangs.
         let dropped = tokio::time::timeout(Duration::from_secs(1), world.compactor.compact_tenant(&world.tenant)).await;
         assert!(dropped.is_err(), "{operation:?} {skip} hangs");

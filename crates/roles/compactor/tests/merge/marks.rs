@@ -52,7 +52,7 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
-    let folder = delete_objects::deletes_folder(&world.tenant);
+    let folder = delete_objects::delete_requests_folder(&world.tenant);
     let id = Ulid::from_parts(1, 1);
     world
         .bucket
@@ -89,7 +89,7 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
-    let folder = delete_objects::deletes_folder(&world.tenant);
+    let folder = delete_objects::delete_requests_folder(&world.tenant);
     let id = Ulid::from_parts(1000, 1);
     let block = BlockMeta { log_ranges: vec![LogRange::new("gone/A", 0, 5)].into(), ..BlockMeta::default() };
     let record =

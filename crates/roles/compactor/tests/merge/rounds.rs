@@ -193,13 +193,7 @@ async fn the_owner_completes_a_delete_that_another_process_has_accepted() {
         owner.pass(2 * DAY).await;
         let world = &owner.world;
         if !has_notice {
-            world.faults.inject_into_requests_for_matching_keys(
-                StorageOperation::Put,
-                "pending-deletes",
-                0,
-                1,
-                StorageFault::Fail,
-            );
+            world.faults.inject_for_matching_keys(StorageOperation::Put, "pending-deletes", 0, 1, StorageFault::Fail);
         }
         let request = DeleteRequest::parse(r#"{service_name=~".+"}"#, None, None, None).unwrap();
         world.compactor.create_delete_request(&world.tenant, &request).await.unwrap();
@@ -242,13 +236,7 @@ async fn blocks_are_destroyed_together_and_their_descriptions_first() {
     world.merge_all().await;
     world.advance(Duration::from_secs(3 * 3600));
     let all = files(world).await;
-    world.faults.inject_into_requests_for_matching_keys(
-        StorageOperation::Delete,
-        "block.json",
-        2,
-        1,
-        StorageFault::Fail,
-    );
+    world.faults.inject_for_matching_keys(StorageOperation::Delete, "block.json", 2, 1, StorageFault::Fail);
     owner.compactor.clean_up_all_tenants().await;
     let tables = |keys: &[String]| keys.iter().filter(|key| !key.ends_with("block.json")).count();
     assert_eq!(tables(&files(world).await), tables(&all), "no other file may be deleted while a block.json remains");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
 use flamelake_compactor::{
-    BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask, OwnsAllTenants,
+    BlocksToMerge, Compactor, CompactorConfig, CompactorPosition, DeleteRequest, MergeTask, OwnsAllTenants,
     TenantOwnership,
 };
 use flamelake_config::Limits;
@@ -128,8 +128,8 @@ impl TenantOwnership for OneOfThree {
         self.0 == 0
     }
 
-    fn seat(&self) -> Option<CompactorIndexAndCount> {
-        Some(CompactorIndexAndCount { index: self.0, count: 3 })
+    fn seat(&self) -> Option<CompactorPosition> {
+        Some(CompactorPosition { index: self.0, count: 3 })
     }
 }
 
@@ -164,7 +164,7 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
         let world = world_with_blocks(&blocks).await;
         let state = world.state().await;
         let before = world.some_answers().await;
-        world.faults.inject_into_requests_for_matching_keys(
+        world.faults.inject_for_matching_keys(
             operation,
             "",
             skip,

@@ -20,7 +20,7 @@ use flamelake_model::query::{
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{GlobalTopK, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -403,7 +403,7 @@ fn partition(rows: &Rows) -> PartitionRows {
     let frame = frame.build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
-    table.intern_symbols_of_profile(&frame, &mut ids);
+    table.intern_profile_symbols(&frame, &mut ids);
     let stack_names = |stack: u32| {
         let locations = frame.stack(stack).iter().rev();
         let lines = locations.flat_map(|at| frame.location_lines(&frame.locations[*at as usize]).iter().rev());
@@ -509,7 +509,7 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &HeaviestNodesRequest::default());
+            let verdict = GlobalTopKTree::find([result.into_tree_set().unwrap()], 3, &HeaviestNodesRequest::default());
             let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             vec![format!("{:?}", top_k.view().nodes())]
         }

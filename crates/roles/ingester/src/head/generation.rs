@@ -60,7 +60,7 @@ impl PartitionSymbols {
     /// table.
     fn intern(&self, frame: &ProfileFrame, stacks: &mut Vec<u32>) {
         let mut table = self.table.lock();
-        table.intern_symbols_of_profile(frame, stacks);
+        table.intern_profile_symbols(frame, stacks);
         let bytes = TABLE_BYTES + table.memory_bytes() as u64;
         self.account.resize(self.counted_bytes.swap(bytes, Ordering::Relaxed), bytes);
     }

@@ -137,13 +137,7 @@ async fn a_mark_is_open_from_the_first_push_until_the_rows_are_in_blocks() {
 async fn no_push_is_acknowledged_without_its_mark() {
     let cluster = Cluster::new();
     let ingester = cluster.start("one", true).await;
-    cluster.faults.inject_into_requests_for_matching_keys(
-        StorageOperation::Create,
-        "tenants/",
-        0,
-        usize::MAX,
-        StorageFault::Fail,
-    );
+    cluster.faults.inject_for_matching_keys(StorageOperation::Create, "tenants/", 0, usize::MAX, StorageFault::Fail);
     assert!(push(&ingester, 1).await.is_err());
     cluster.faults.clear();
     push(&ingester, 1).await.unwrap();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::compare::{
     ApplicationFunctions, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileSetCosts,
 };
@@ -208,7 +208,7 @@ impl<'a> SideReader<'a> {
         let own =
             self.selection.refilter(|filter| Arc::make_mut(filter.stacks.get_or_insert_default()).is_own_only = true);
         let (table, _charge) = own.table(&FunctionSelector::All).await?;
-        run_blocking(move || ApplicationFunctions::from_names(table.names())).await
+        run_blocking(move || ApplicationFunctions::from_names(table.function_names())).await
     }
 
     /// Reads the cost of each source line of `function`. `focus` is the text of an additional stack filter; only the stacks that pass it
@@ -293,5 +293,5 @@ fn scale(reading: &mut AggregatedProfileValue, part: f64) {
     for value in [&mut reading.value, &mut reading.per_process, &mut reading.together] {
         *value *= part;
     }
-    reading.text = format_rate_or_amount_with_unit(reading.value, &reading.value_unit);
+    reading.text = format_aggregated_value(reading.value, &reading.value_unit);
 }

@@ -49,7 +49,7 @@ impl Querier {
         let query = query.with_buckets_clipped_to_range();
         let grid = Grid::for_query(&query)?;
         let sums =
-            self.read_unweighted_series(caller, query.with_single_time_bucket(), SelfValueOwner::Innermost).await?;
+            self.read_unweighted_series(caller, query.with_all_buckets_merged(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::compare::{BaselineOrCandidateSelection, CompareRequest, TimestampOrTimeExpression};
+use flamelake_wire::compare::{CompareRequest, ComparisonSelection, TimestampOrTimeExpression};
 use http::{HeaderMap, header};
 
 use super::time;
@@ -117,7 +117,7 @@ fn check_options(request: &CompareRequest) -> Result<ProfileComparisonOptions, S
 /// Builds one query input per time range of the baseline or the candidate. `name` says which of the two it is, for error messages.
 fn list_inputs(
     request: &CompareRequest,
-    side: &BaselineOrCandidateSelection,
+    side: &ComparisonSelection,
     name: &str,
     now: TimestampMs,
 ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
@@ -199,7 +199,7 @@ mod tests {
             };
             let from = TimestampOrTimeExpression::Number(1);
             let until = Some(TimestampOrTimeExpression::Number(2));
-            let side = BaselineOrCandidateSelection {
+            let side = ComparisonSelection {
                 query: String::new(),
                 profile_type: None,
                 from,
@@ -227,13 +227,8 @@ mod tests {
         assert!(options(r#", "by": "cost""#).contains("unknown variant `cost`"));
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
         let from = TimestampOrTimeExpression::Text("soon".to_owned());
-        let side = BaselineOrCandidateSelection {
-            query: String::new(),
-            profile_type: None,
-            from,
-            until: None,
-            more: Vec::new(),
-        };
+        let side =
+            ComparisonSelection { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
         let error = list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,

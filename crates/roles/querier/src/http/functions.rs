@@ -9,7 +9,7 @@ use flamelake_config::parse_duration;
 use flamelake_model::function_series::{AllFunctionsTotalSeries, FunctionTimeSeries, SelfOrTotal};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::functions::{FunctionTimeline, FunctionValuesOverTime, GroupTotals};
+use flamelake_wire::functions::{FunctionTimeline, FunctionValuesOverTime, LabelGroupTotals};
 use flamelake_wire::parameters::ProfileReportParameters;
 use http::HeaderMap;
 
@@ -87,7 +87,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
         groups: of_groups
             .into_iter()
             .zip(&all)
-            .map(|(totals, points)| GroupTotals {
+            .map(|(totals, points)| LabelGroupTotals {
                 group: group(totals.group),
                 totals: grid.dense(points.iter().copied()),
             })

@@ -1,6 +1,6 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
-use flamelake_analysis::amount::format_rate_or_amount_with_unit;
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_change};
 use flamelake_analysis::overview::topic::{REQUEST_HANDLER_STACK_FILTER, ServiceOverviewTopic, measures_lock_waiting};
 use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, MeasurementOverview, ProfileQueryLink};
@@ -64,7 +64,7 @@ pub(super) async fn explain_change(
     pod_label: Option<&str>,
 ) -> Result<Option<InvestigationHint>, StatusError> {
     let MeasurementOverview { title, total, deviations, .. } = overview;
-    let format = |value: f64| format_rate_or_amount_with_unit(value, &total.value_unit);
+    let format = |value: f64| format_aggregated_value(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
     if let Some([first, last]) =
         detect_steady_growth(&values, &total.value_unit).filter(|_| total.measure == AggregationMethod::Average)
@@ -120,7 +120,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
             let text = format!(
                 "{} wait {}{} in {function}.",
                 if is_in_requests { "Requests" } else { "Threads" },
-                format_rate_or_amount_with_unit(waiting, "seconds/s"),
+                format_aggregated_value(waiting, "seconds/s"),
                 if is_for_lock { " for a lock" } else { "" }
             );
             let to =

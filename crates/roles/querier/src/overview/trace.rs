@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::amount::{format_count_with_noun, format_rate_or_amount_with_unit};
+use flamelake_analysis::amount::{format_aggregated_value, format_count_with_noun};
 use flamelake_analysis::overview::request_id::TraceOrSpanId;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic};
 use flamelake_analysis::overview::{TraceReport, TraceSamplesInService};
@@ -140,7 +140,7 @@ impl Querier {
                 pod: pod.map(|(_, pod)| pod.to_owned()).unwrap_or_default(),
                 span_id: span.map(|key| hex::encode(key.span_id.to_le_bytes())).unwrap_or_default(),
                 first_ms,
-                text: format_rate_or_amount_with_unit(sum as f64, &total.value_unit),
+                text: format_aggregated_value(sum as f64, &total.value_unit),
                 functions,
                 to,
             });

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_promql::document::to_json_string;
+use flamelake_promql::document::json_string_literal;
 use flamelake_promql::{
     DEFAULT_LOOKBACK_MS, DurationMsDisplay, EvaluationTimes, ParsedPromqlQuery, PromqlEvaluationRequest,
 };
@@ -147,7 +147,7 @@ impl IntoResponse for ApiError {
         let text = format!(
             r#"{{"status":"error","errorType":"{}","error":{}}}"#,
             self.kind,
-            to_json_string(&self.error.message)
+            json_string_literal(&self.error.message)
         );
         let mut response = (status, [(header::CONTENT_TYPE, "application/json")], text).into_response();
         response.extensions_mut().insert(self.error.code);

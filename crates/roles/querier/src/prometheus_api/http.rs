@@ -8,7 +8,7 @@ use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_promql::document::{PrometheusResponseData, to_json_string};
+use flamelake_promql::document::{PrometheusResponseData, json_string_literal};
 use flamelake_promql::{self as promql, EvaluationTimes, parse_promql_query};
 use flamelake_rpc::TenancyMode;
 use http::{HeaderMap, header};
@@ -71,7 +71,7 @@ fn answer(data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> 
     let too_old = range_cut::recorded();
     let cut = cut.then(|| "results truncated due to limit".to_owned());
     let warnings: Vec<String> =
-        gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| to_json_string(&warning)).collect();
+        gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| json_string_literal(&warning)).collect();
     let mut response = if warnings.is_empty() {
         document(data)
     } else {
@@ -140,7 +140,7 @@ async fn label_names(
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let names = labels::names(&state.querier, &call.caller, &request);
     let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
-    list_response(&call, names, to_json_string).await
+    list_response(&call, names, json_string_literal).await
 }
 
 async fn label_values(
@@ -157,7 +157,7 @@ async fn label_values(
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let values = labels::values(&state.querier, &call.caller, &request, &name);
     let values = state.run(&call, "promql-label-values", Box::pin(values)).await?;
-    list_response(&call, values, to_json_string).await
+    list_response(&call, values, json_string_literal).await
 }
 
 async fn series(
@@ -202,7 +202,7 @@ async fn metadata(
     let metrics = Metric::ALL.into_iter().filter(|metric| wanted.is_empty() || metric.name() == wanted).take(limit);
     let texts: Vec<String> = metrics
         .map(|metric| {
-            let help = to_json_string(metric.help());
+            let help = json_string_literal(metric.help());
             format!(r#""{}":[{{"type":"gauge","help":{help},"unit":""}}]"#, metric.name())
         })
         .collect();
@@ -217,7 +217,7 @@ async fn format_query(
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &form)?;
     let query = parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
-    Ok(document(&to_json_string(&query.to_string())))
+    Ok(document(&json_string_literal(&query.to_string())))
 }
 
 /// Always returns an empty list, because profiles are looked up by their id rather than through exemplar labels.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
     MeasurementKind, group_types_by_measurement, is_preferred_duplicate, is_related_measurement, is_same_measurement,
-    memory_fallback_warning, most_common_profile_type, resolve_profile_types, usual_type_if_missing,
+    memory_fallback_warning, most_common_profile_type, resolve_profile_types, usual_type_if_not_stored,
 };
 use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::report::{MeasurementKindList, MeasurementKindRow};
@@ -86,7 +86,7 @@ impl Querier {
         // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
         // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
         // return its allocations instead.
-        if let Some(id) = usual_type_if_missing(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
+        if let Some(id) = usual_type_if_not_stored(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::top_k::LocalTopK;
+use flamelake_model::top_k::LocalTopKTree;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, ExpectedTruncationResult, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -115,7 +115,7 @@ impl Querier {
         &self,
         caller: &Caller,
         checked: CheckedPprof,
-        shown: Option<Arc<LocalTopK>>,
+        shown: Option<Arc<LocalTopKTree>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };

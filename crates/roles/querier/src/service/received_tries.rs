@@ -58,7 +58,7 @@ impl ReceivedTries {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::CallTreeOfDataSource;
+    use flamelake_model::top_k::PartialCallTree;
     use flamelake_model::tree::Tree;
 
     use super::*;
@@ -67,9 +67,9 @@ mod tests {
         let mut tree = Tree::new();
         let mut trees = CallTreeSet::default();
         tree.add(std::iter::repeat_n(name, 2000), 1);
-        let own = CallTreeOfDataSource::from(&tree);
+        let own = PartialCallTree::from(&tree);
         let received = Arc::new(CallTrie::decode(&own.trie().encode()).unwrap());
-        trees.add(if is_received { CallTreeOfDataSource::from_values(received, own.values().collect()) } else { own });
+        trees.add(if is_received { PartialCallTree::from_values(received, own.node_values().collect()) } else { own });
         trees
     }
 

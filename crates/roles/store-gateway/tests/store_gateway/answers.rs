@@ -122,7 +122,7 @@ fn block(owner: &TenantId, number: u64, folded: &str) -> FinishedBlock {
 fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u32, time_ms: i64) -> FinishedBlock {
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(frame, &mut stacks);
+    table.intern_profile_symbols(frame, &mut stacks);
     let mut samples: Vec<(u32, i64)> = frame
         .sample_stacks
         .iter()
@@ -237,7 +237,7 @@ async fn a_store_that_does_not_answer_is_no_damage() {
     let world = World::new(StoreGatewayConfig::default());
     world.block(1, "main;a 1").await;
     for file in ["block.json", "series.parquet"] {
-        world.faults.inject_into_requests_for_matching_keys(StorageOperation::Get, file, 0, 2, StorageFault::Fail);
+        world.faults.inject_for_matching_keys(StorageOperation::Get, file, 0, 2, StorageFault::Fail);
         let error = world.run_query("a", &[1]).await.unwrap_err();
         assert!(![ErrorCode::NotFound, ErrorCode::DataLoss].contains(&error.code), "{file}: {error:?}");
         assert!(error.message.contains(file), "{error}");
@@ -300,7 +300,7 @@ async fn a_query_that_is_given_up_reads_no_further_and_frees_its_turns() {
     for number in &numbers {
         world.block(*number, "main 1").await;
     }
-    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Get, "block.json", 0, 3, StorageFault::Hang);
+    world.faults.inject_for_matching_keys(StorageOperation::Get, "block.json", 0, 3, StorageFault::Hang);
     let mut running = Box::pin(world.run_query("a", &numbers));
     assert!((&mut running).now_or_never().is_none());
     let_run().await;
@@ -319,13 +319,7 @@ async fn a_query_waits_for_the_turns_of_another() {
     let world = World::new(config);
     world.block(1, "main 1").await;
     world.block(2, "main 2").await;
-    world.faults.inject_into_requests_for_matching_keys(
-        StorageOperation::Get,
-        &ulid(1).to_string(),
-        0,
-        1,
-        StorageFault::Hang,
-    );
+    world.faults.inject_for_matching_keys(StorageOperation::Get, &ulid(1).to_string(), 0, 1, StorageFault::Hang);
     let mut first = Box::pin(world.run_query("a", &[1]));
     assert!((&mut first).now_or_never().is_none());
     let_run().await;

@@ -19,7 +19,7 @@ use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CachedCallTries, CallTrie, CompleteTreeConditions, GlobalTopK, HeaviestNodesRequest, TopKSearchOutcome,
+    CachedCallTries, CallTrie, CompleteTreeConditions, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -68,7 +68,7 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
         ProfileFrameBuilder::cpu(&service_name).folded_stacks(&String::from_iter((0..stacks).map(line))).build();
     let mut table = SymbolTable::new();
     let mut ids = Vec::new();
-    table.intern_symbols_of_profile(&frame, &mut ids);
+    table.intern_profile_symbols(&frame, &mut ids);
     let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
     ids.sort_unstable();
     let series = |pod: usize| {
@@ -186,7 +186,7 @@ impl World {
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_from_other_process()).cloned());
-            match GlobalTopK::find([trees], MAX_NODES, &demand) {
+            match GlobalTopKTree::find([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
                     return assert_eq!(
                         top_k.flame_graph(),

@@ -63,7 +63,7 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
     let stacks: String = (0..48).map(|leaf| format!("main;{service_name}.step{};leaf{leaf} 1\n", leaf % 5)).collect();
     let mut table = SymbolTable::new();
     let mut stacks_of = Vec::new();
-    table.intern_symbols_of_profile(
+    table.intern_profile_symbols(
         &ProfileFrameBuilder::cpu(&service_name).folded_stacks(&stacks).build(),
         &mut stacks_of,
     );
@@ -131,13 +131,7 @@ impl World {
                 bucket.put(&format!("{folder}{name}"), bytes.clone()).await.unwrap();
             }
         }
-        faults.inject_into_requests_for_matching_keys(
-            StorageOperation::Get,
-            "",
-            0,
-            1_000_000,
-            StorageFault::Delay(LATENCY),
-        );
+        faults.inject_for_matching_keys(StorageOperation::Get, "", 0, 1_000_000, StorageFault::Delay(LATENCY));
         Self { bucket, registry, blocks: blocks.iter().map(|block| block.meta.ulid.to_string()).collect() }
     }
 

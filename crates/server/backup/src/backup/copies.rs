@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use anyhow::Context as _;
-use flamelake_block::meta::{Ulid, has_valid_checksum};
+use flamelake_block::meta::{Ulid, has_valid_json_checksum};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StoredObjectMetadata};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -170,5 +170,5 @@ async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bo
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum
         && document.bytes <= SELF_CHECKED_BYTES_MAX
-        && has_valid_checksum(&bucket.get(&document.key).await?) != Some(true))
+        && has_valid_json_checksum(&bucket.get(&document.key).await?) != Some(true))
 }

@@ -77,14 +77,10 @@ pub(super) fn describe_too_early(at_ms: i64, oldest_ms: i64) -> String {
 fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Ulid) -> Option<usize> {
     let first_after = candidates.iter().position(|candidate| candidate.deletes.requested.contains(&delete))?;
     let before = first_after.checked_sub(1)?;
-    let life_before = TenantLife {
-        tenant: tenant.clone(),
-        number: candidates[before].settings.count_earlier_tenants_with_same_name(),
-    };
+    let life_before = TenantLife { tenant: tenant.clone(), number: candidates[before].settings.name_reuse_count() };
     let after = candidates[first_after].settings;
-    (after.count_earlier_tenants_with_same_name() == life_before.number
-        || after.find_restore_origin(&life_before).is_some())
-    .then_some(before)
+    (after.name_reuse_count() == life_before.number || after.find_restore_origin(&life_before).is_some())
+        .then_some(before)
 }
 
 /// Adds older snapshots to `chosen` if a chosen snapshot lacks profiles that were deleted and later restored with `--undo`.
@@ -118,8 +114,7 @@ fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &Ten
             // that already record the restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
                 let origin = candidate.settings.find_restore_origin(&life);
-                candidate.settings.count_earlier_tenants_with_same_name() == life.number
-                    && origin.is_none_or(|origin| origin.is_complete)
+                candidate.settings.name_reuse_count() == life.number && origin.is_none_or(|origin| origin.is_complete)
             };
             chosen.extend(candidates[..position].iter().rposition(is_source));
         }

@@ -10,7 +10,7 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::DeletePredicate;
 use flamelake_catalog::delete_objects::{
     self, DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
-    DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, StoredDeleteRequest, verify_and_decode,
+    DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, StoredDeleteRequest, decode_delete_record,
 };
 use flamelake_model::TenantId;
 use serde::de::DeserializeOwned;
@@ -111,7 +111,7 @@ impl<'a> DeleteSource<'a> {
     async fn read<T: DeserializeOwned>(&self, id: Ulid, name: &str) -> anyhow::Result<Option<T>> {
         let Some(object) = self.folders.get(&id).and_then(|folder| folder.get(name)) else { return Ok(None) };
         let bytes = self.place.objects_of(self.tenant.as_str()).read(object).await?;
-        verify_and_decode(&bytes).map(Some).map_err(|why| anyhow!("{}: {why}", object.key))
+        decode_delete_record(&bytes).map(Some).map_err(|why| anyhow!("{}: {why}", object.key))
     }
 }
 
@@ -209,7 +209,7 @@ async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result
 }
 
 pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String {
-    format!("{}{delete}/{name}", delete_objects::deletes_folder(tenant))
+    format!("{}{delete}/{name}", delete_objects::delete_requests_folder(tenant))
 }
 
 /// Splits a key of the form `tenants/TENANT/deletes/ID/NAME` into the id of the delete request and the file name. Returns `None` for any

@@ -67,7 +67,7 @@ impl Run<'_> {
             undone_tenants: &undo.tenants,
             undone_tokens: &undo.tokens,
         };
-        let (records, notes) = rewind.restored_directory()?;
+        let (records, notes) = rewind.restored_tenants_and_tokens()?;
         notes.into_iter().for_each(|note| report.note(note));
         let documents = self.choose_documents(then.documents, now.documents).await?;
         Ok(WantedDirectory { records, documents, is_damaged })

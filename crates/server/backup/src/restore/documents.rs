@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_catalog::delete_objects::{
     DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
-    encode_with_checksum,
+    encode_delete_record,
 };
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -46,8 +46,8 @@ impl Transfer<'_> {
         let request_key = delete_key(&self.target.tenant, request.id, DELETE_REQUEST_FILE_NAME);
         // First write the cutoff (`fence`): the last position in each write-ahead log to which the delete applies. Without it, the request
         // would also remove rows that are pushed after the restore.
-        put(&storage.bucket, &fence_key, encode_with_checksum(fence).into(), *report).await?;
-        put(&storage.bucket, &request_key, encode_with_checksum(request).into(), *report).await?;
+        put(&storage.bucket, &fence_key, encode_delete_record(fence).into(), *report).await?;
+        put(&storage.bucket, &request_key, encode_delete_record(request).into(), *report).await?;
         Ok([fence_key, request_key])
     }
 
@@ -88,7 +88,7 @@ impl Transfer<'_> {
             put(
                 &storage.bucket,
                 &delete_key(target, id, DELETE_CUTOFF_FILE_NAME),
-                encode_with_checksum(&fence).into(),
+                encode_delete_record(&fence).into(),
                 *report,
             )
             .await?;

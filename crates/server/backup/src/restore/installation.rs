@@ -5,7 +5,7 @@
 //! it is interrupted, the same command can therefore finish it, even if servers have been started in the meantime.
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_admin::{RestoreTargetDirectory, TenantDirectoryCopy};
+use flamelake_admin::{RestoreTargetTenants, TenantDirectoryCopy};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
@@ -59,7 +59,7 @@ impl Run<'_> {
         self.install_directory(chosen, &wanted, own.is_some()).await?;
         let has_usage = own.is_none() && chosen.directory.is_some() && !wanted.is_damaged;
         let installation = RestoredDirectory { records, is_own: own.is_some(), has_usage };
-        let directory = RestoreTargetDirectory::open(&storage.bucket, &storage.clock).await?;
+        let directory = RestoreTargetTenants::open(&storage.bucket, &storage.clock).await?;
         let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, Some(installation))).await
         };
@@ -163,14 +163,12 @@ impl Run<'_> {
                 ));
             }
             if let Some(lives) = self.history.describe_lives(name) {
-                report.note(format!(
-                    "{name}: this snapshot has life {}, and {lives}",
-                    part.settings.count_earlier_tenants_with_same_name()
-                ));
+                report
+                    .note(format!("{name}: this snapshot has life {}, and {lives}", part.settings.name_reuse_count()));
             }
         }
         for tenant in newest.tenant_ids().filter(|tenant| !chosen.tenants.contains_key(tenant.as_str())) {
-            if !records.tenant_settings(&tenant).is_erased() {
+            if !records.tenant_settings(&tenant).has_erasure_begun() {
                 report.note(format!(
                     "{tenant}: only later snapshots have its profiles. To get them, restore it by its name"
                 ));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
-use flamelake_admin::{RestoreTargetDirectory, TenantDirectoryCopy};
+use flamelake_admin::{RestoreTargetTenants, TenantDirectoryCopy};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
@@ -47,7 +47,7 @@ impl Run<'_> {
             self.check_undone_deletes(&chosen, &stored, RestoreMode::Named).await?;
         }
 
-        let directory = RestoreTargetDirectory::open(&storage.bucket, &storage.clock).await?;
+        let directory = RestoreTargetTenants::open(&storage.bucket, &storage.clock).await?;
         let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };

@@ -43,7 +43,7 @@ pub(super) enum Kinship {
 
 impl Life<'_> {
     pub(super) fn id(self) -> TenantLife {
-        TenantLife { tenant: self.tenant.clone(), number: self.settings.count_earlier_tenants_with_same_name() }
+        TenantLife { tenant: self.tenant.clone(), number: self.settings.name_reuse_count() }
     }
 
     /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.
@@ -117,12 +117,12 @@ impl Target<'_> {
     /// Returns why the restore may write to this tenant, or an error that explains what the operator can do instead.
     pub(super) fn judge(&self) -> anyhow::Result<Relation> {
         let name = self.name;
-        if self.settings.is_being_removed() {
+        if self.settings.is_removal_pending() {
             bail!(
                 "the tenant {name} is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {name}"
             );
         }
-        if self.settings.is_erased() && !self.settings.is_erasure_complete() {
+        if self.settings.has_erasure_begun() && !self.settings.is_erasure_complete() {
             bail!("the tenant {name} is being erased: wait until the erasure has finished, and try again");
         }
         // Once a tenant is completely erased, its stored settings describe only the old tenant. The restore then creates a new, unrelated

@@ -131,7 +131,7 @@ impl Run<'_> {
             let is_in_same_installation = self.is_in_same_installation(&original, &snapshot, version);
             let ignored = match snapshot.life().find_kinship(original.life()) {
                 Kinship::Same if is_in_same_installation => {
-                    knows_all_deletes = !original.settings.is_erased();
+                    knows_all_deletes = !original.settings.has_erasure_begun();
                     Some(BTreeSet::new())
                 }
                 Kinship::PossibleHeir => Some(BTreeSet::new()),
@@ -156,11 +156,8 @@ impl Run<'_> {
     async fn inspect(&self, name: &TenantId, directory: &TenantDirectoryCopy) -> anyhow::Result<StoredTenant> {
         let storage = self.request.storage;
         let is_unused = self.is_unused(name).await?;
-        let catalog = if is_unused {
-            CatalogState::default()
-        } else {
-            storage.catalog.read_state_with_in_memory_repair(name).await?.0
-        };
+        let catalog =
+            if is_unused { CatalogState::default() } else { storage.catalog.preview_repaired_state(name).await?.0 };
         let mut known = KnownDeletes::default();
         known.add(&group_by_delete(storage.list_deletes(name).await?.into_iter().map(IndexEntry::from_listing)));
         Ok(StoredTenant {

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::{PrepareTargetTenantRequest, RestoreTargetDirectory, TenantDirectoryCopy, TenantSettings};
-use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_with_checksum};
+use flamelake_admin::{PrepareTargetTenantRequest, RestoreTargetTenants, TenantDirectoryCopy, TenantSettings};
+use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_delete_record};
 use flamelake_model::{TenantId, TenantLife};
 
 use super::census::Census;
@@ -37,7 +37,7 @@ impl Run<'_> {
         &self,
         tenant: &TenantId,
         versions: &[PartVersion<'_>],
-        directory: &RestoreTargetDirectory,
+        directory: &RestoreTargetTenants,
         installation: Option<RestoredDirectory<'_>>,
     ) -> TenantOutcome {
         let faults = Faults::new(self.request.report, tenant);
@@ -68,7 +68,7 @@ impl Run<'_> {
     async fn restore_version(
         &self,
         version: PartVersion<'_>,
-        directory: &RestoreTargetDirectory,
+        directory: &RestoreTargetTenants,
         installation: Option<RestoredDirectory<'_>>,
         faults: &Faults<'_>,
     ) -> anyhow::Result<(RestoredProfileCounts, Scope)> {
@@ -85,8 +85,7 @@ impl Run<'_> {
         self.report_deletes(&plan);
 
         let settings = self.admit(&plan, directory, installation).await?;
-        let target =
-            TenantLife { tenant: plan.target.name.clone(), number: settings.count_earlier_tenants_with_same_name() };
+        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.name_reuse_count() };
         let transfer = Transfer { run: self, directory, plan: &plan, target, settings, faults };
         let tally = match plan.method {
             Method::Checkpoint => {
@@ -113,14 +112,14 @@ impl Run<'_> {
     async fn admit(
         &self,
         plan: &Plan,
-        directory: &RestoreTargetDirectory,
+        directory: &RestoreTargetTenants,
         installation: Option<RestoredDirectory<'_>>,
     ) -> anyhow::Result<TenantSettings> {
         let Plan { snapshot, target, relation, .. } = plan;
         // An existing tenant keeps its current limits, because the operator may have corrected them after the snapshot.
         let lacks_settings = !target.has_record && snapshot.settings != TenantSettings::default();
         let inherits_settings = match installation {
-            Some(installation) => installation.is_own && !target.settings.is_being_removed(),
+            Some(installation) => installation.is_own && !target.settings.is_removal_pending(),
             None => *relation == Relation::Empty || lacks_settings,
         };
         if plan.scope == Scope::Undone || !(inherits_settings || *relation == Relation::Heir) {
@@ -161,9 +160,7 @@ impl Run<'_> {
         let versions = self.history.list_versions(snapshot.tenant.as_str());
         let backed_up = versions.iter().map(|version| &version.part.settings);
         let mut known = backed_up.chain([&target.settings].into_iter().filter(|_| target.has_record));
-        let last = known.rfind(|settings| {
-            settings.count_earlier_tenants_with_same_name() == snapshot.settings.count_earlier_tenants_with_same_name()
-        });
+        let last = known.rfind(|settings| settings.name_reuse_count() == snapshot.settings.name_reuse_count());
         let is_suspended_since = target.name == snapshot.tenant && last.is_some_and(TenantSettings::is_suspended);
         snapshot.settings.is_suspended() || is_suspended_since
     }
@@ -175,22 +172,18 @@ impl Run<'_> {
         let tenant = &snapshot.tenant;
         report.note(format!("{tenant}: restoring the snapshot of {}", format_timestamp(snapshot.at_ms)));
         if let Some(lives) = self.history.describe_lives(tenant.as_str()) {
-            report.note(format!(
-                "{tenant}: this is life {}, and {lives}",
-                snapshot.settings.count_earlier_tenants_with_same_name()
-            ));
+            report.note(format!("{tenant}: this is life {}, and {lives}", snapshot.settings.name_reuse_count()));
         }
-        if target.name != *tenant && stored.tenant_settings(tenant).is_being_removed() {
+        if target.name != *tenant && stored.tenant_settings(tenant).is_removal_pending() {
             report.note(format!(
                 "{tenant}: the tenant is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {tenant}"
             ));
         }
         if !plan.knows_all_deletes {
             let versions = self.history.list_versions(tenant.as_str());
-            let last = versions.iter().rfind(|version| {
-                version.part.settings.count_earlier_tenants_with_same_name()
-                    == snapshot.settings.count_earlier_tenants_with_same_name()
-            });
+            let last = versions
+                .iter()
+                .rfind(|version| version.part.settings.name_reuse_count() == snapshot.settings.name_reuse_count());
             let known_ms = last.map_or(snapshot.at_ms, |version| version.date().at_ms);
             report.note(format!(
                 "{tenant}: deletes of this tenant after {} are not in the backup: repeat them",
@@ -269,7 +262,7 @@ impl Transfer<'_> {
             let key = delete_key(&self.target.tenant, delete.id, DELETE_UNDO_RECORD_FILE_NAME);
             if storage.bucket.get_object_metadata(&key).await?.is_none() {
                 let undone = DeleteUndoRecord::new(storage.now_ms(), snapshot.at_ms);
-                put(&storage.bucket, &key, encode_with_checksum(&undone).into(), *report).await?;
+                put(&storage.bucket, &key, encode_delete_record(&undone).into(), *report).await?;
             }
         }
         match scope {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
-use flamelake_admin::{RestoreTargetDirectory, RestoredProfilesRecorder, TenantSettings};
+use flamelake_admin::{RestoreTargetTenants, RestoredProfilesRecorder, TenantSettings};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{TenantId, TenantLife};
 
@@ -45,7 +45,7 @@ impl<'a> Faults<'a> {
 #[derive(Debug)]
 pub(super) struct Transfer<'a> {
     pub(super) run: &'a Run<'a>,
-    pub(super) directory: &'a RestoreTargetDirectory,
+    pub(super) directory: &'a RestoreTargetTenants,
     pub(super) plan: &'a Plan,
     /// The tenant that receives the profiles.
     pub(super) target: TenantLife,
@@ -62,7 +62,7 @@ impl Transfer<'_> {
     pub(super) async fn check_life(&self) -> anyhow::Result<()> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
         ensure!(
-            now.count_earlier_tenants_with_same_name() == self.target.number && !now.is_erased(),
+            now.name_reuse_count() == self.target.number && !now.has_erasure_begun(),
             "the restore has stopped, because the target tenant was removed during its restore"
         );
         Ok(())

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_backup::BackupReport;
 use flamelake_model::TenantId;
-use flamelake_object_storage::backup_status::{ALL_TENANTS_PLACEHOLDER, BackupOutcome, BackupRunResult};
+use flamelake_object_storage::backup_status::{ALL_TENANTS_WILDCARD, BackupOutcome, BackupRunResult};
 
 /// The location and the tenants of a backup run.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ impl Job {
         };
         let mut by_tenant = BTreeMap::from_iter(self.tenants.iter().map(|tenant| (tenant.to_string(), common)));
         if self.tenants.is_empty() {
-            by_tenant.insert(ALL_TENANTS_PLACEHOLDER.to_owned(), common);
+            by_tenant.insert(ALL_TENANTS_WILDCARD.to_owned(), common);
         }
         if let Some(outcomes) = outcomes.filter(|_| self.is_watched) {
             by_tenant.extend(outcomes.erased.iter().map(|tenant| (tenant.to_string(), BackupOutcome::Retired)));

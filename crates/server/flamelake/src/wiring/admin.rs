@@ -26,7 +26,7 @@ pub(super) async fn build(
     let members = deps.cluster.members();
     let ring = deps.cluster.ring_handle();
     let has_peers = !deps.cluster.is_single_server();
-    let owns = move |tenant: &TenantId| !has_peers || members.merges_blocks_of(tenant);
+    let owns = move |tenant: &TenantId| !has_peers || members.is_compactor_for(tenant);
     let admin = AdminService::new(AdminServiceDeps {
         directory: Arc::clone(&store.directory),
         token_file,
@@ -47,7 +47,7 @@ pub(super) async fn build(
         public: PortRoutes::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
             .operator_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
-            .merge(flamelake_web::admin_routes()),
+            .merge(flamelake_web::admin_ui_routes()),
         members: PortRoutes::new().with_grpc_service(Arc::clone(&deps.inquiries).into_grpc_service()),
         ..Contribution::default()
     };

@@ -6,7 +6,7 @@ use flamelake_admin::{AdminService, TenantDirectory};
 use flamelake_api::roles::inquiry::BroadcastTopic;
 use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
-    Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,
+    Compactor, CompactorDeps, CompactorPosition, TenantOwnership, compactor_status_grpc_service,
     compactor_status_routes, delete_api_routes,
 };
 use flamelake_findings::FindingStore;
@@ -63,19 +63,19 @@ struct OwnedTenants {
 
 impl TenantOwnership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.members.as_ref().is_none_or(|ring| ring.merges_blocks_of(tenant)) && !self.is_barred(tenant)
+        self.members.as_ref().is_none_or(|ring| ring.is_compactor_for(tenant)) && !self.is_barred(tenant)
     }
 
     fn is_barred(&self, tenant: &TenantId) -> bool {
         !self.directory.may_compact(tenant)
     }
 
-    fn seat(&self) -> Option<CompactorIndexAndCount> {
+    fn seat(&self) -> Option<CompactorPosition> {
         self.members
             .as_ref()?
             .local_compactor_index_and_count()
             .filter(|(_, count)| *count > 1)
-            .map(|(index, count)| CompactorIndexAndCount { index, count })
+            .map(|(index, count)| CompactorPosition { index, count })
     }
 
     fn is_ready(&self) -> bool {

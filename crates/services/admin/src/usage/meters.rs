@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{from_json, to_json};
+use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_broadcast_json};
 use flamelake_api::roles::meter::DailyUsage;
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
@@ -35,7 +35,7 @@ fn day_of(key: &str) -> Option<i64> {
 impl AdminService {
     pub(crate) fn read_own_meters(&self, tenant: Option<&str>) -> Meters {
         let mut days = Meters::new();
-        self.deps.meters.iter().for_each(|meter| meter.add_counters_to_days(&mut days, tenant));
+        self.deps.meters.iter().for_each(|meter| meter.add_to_daily_usage(&mut days, tenant));
         days
     }
 
@@ -43,10 +43,10 @@ impl AdminService {
     /// last saved content.
     pub(crate) async fn save_meters(&self, saved: &mut BTreeMap<String, u64>) -> Result<(), StatusError> {
         let mut objects = BTreeMap::from_iter(
-            self.read_own_meters(None).iter().map(|(day, own)| (key(*day, &self.run_id), to_json(own))),
+            self.read_own_meters(None).iter().map(|(day, own)| (key(*day, &self.run_id), encode_broadcast_json(own))),
         );
         let uses = self.deps.directory.visits.lock().list_uses();
-        objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), to_json(&uses));
+        objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), encode_broadcast_json(&uses));
         saved.retain(|key, _| objects.contains_key(key));
         for (key, json) in objects {
             let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&json);
@@ -97,7 +97,7 @@ impl AdminService {
                     .iter()
                     .zip(some)
                 {
-                    match from_json(bytes) {
+                    match decode_broadcast_json(bytes) {
                         Ok(own) => sum.add_counters_from(&own, None),
                         Err(_) => warn!(
                             key,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{BlockAboutToLoseProfiles, DerivedDataStore};
+use flamelake_api::roles::{BlockLosingProfiles, DerivedDataStore};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;
@@ -32,8 +32,8 @@ struct Count<'a> {
 #[derive(Clone, Copy, Debug)]
 enum Occasion<'a> {
     Routine,
-    BeforeRemoval(&'a [BlockAboutToLoseProfiles]),
-    AfterRemoval(&'a [BlockAboutToLoseProfiles]),
+    BeforeRemoval(&'a [BlockLosingProfiles]),
+    AfterRemoval(&'a [BlockLosingProfiles]),
 }
 
 impl AdminService {
@@ -78,7 +78,7 @@ impl AdminService {
     async fn count_leaving(
         &self,
         tenant: &TenantId,
-        blocks: &[BlockAboutToLoseProfiles],
+        blocks: &[BlockLosingProfiles],
         occasion: Occasion<'_>,
     ) -> Result<(), StatusError> {
         let days =
@@ -184,11 +184,11 @@ impl Occasion<'_> {
 /// not block the removal, so a failure is only reported.
 #[async_trait]
 impl DerivedDataStore for AdminService {
-    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockAboutToLoseProfiles]) {
+    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockLosingProfiles]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
     }
 
-    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockAboutToLoseProfiles]) {
+    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockLosingProfiles]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
     }
 

@@ -71,10 +71,7 @@ impl RestoredProfilesRecorder {
                 }
                 Ok(())
             };
-            self.directory
-                .statements(Month::from_day(day), &self.life)
-                .edit_in_place(&self.life.tenant, credit)
-                .await?;
+            self.directory.statements(Month::from_day(day), &self.life).update_with(&self.life.tenant, credit).await?;
         }
         Ok(())
     }

@@ -2,8 +2,8 @@
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
 use flamelake_analysis::watch::{
-    DetectableLeaks, LEAK_WINDOW_MS, LeakCheckPlan, LeakSite, LeakVerdict, MeasuredResource, ProfileSelection,
-    ResourceLeak, find_leak_sites,
+    DetectableLeaks, LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakVerdict, MeasuredResource, ProfileSelection,
+    ResourceLeak, list_leak_candidates,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -53,9 +53,9 @@ impl Inspection<'_> {
         profiled: &ProfiledFleet,
         part: &ProfileSelection,
         pushes: u64,
-    ) -> Result<Vec<LeakSite>, StatusError> {
+    ) -> Result<Vec<LeakCandidate>, StatusError> {
         let tree = self.reader.read_tree(&profiled.profile_type, part).await?;
-        run_blocking(move || find_leak_sites(&tree, pushes)).await
+        run_blocking(move || list_leak_candidates(&tree, pushes)).await
     }
 
     /// Returns the unresolved leak findings that these profiles can confirm or resolve.
@@ -84,7 +84,7 @@ impl Inspection<'_> {
         };
         let mut probes = Vec::new();
         for snapshots in &plan.probes {
-            let mut sites: [Vec<LeakSite>; 3] = Default::default();
+            let mut sites: [Vec<LeakCandidate>; 3] = Default::default();
             for (own, (part, pushes)) in sites.iter_mut().zip(snapshots) {
                 *own = self.read_sites(profiled, part, *pushes).await?;
             }

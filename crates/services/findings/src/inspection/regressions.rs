@@ -2,7 +2,7 @@
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange};
 use flamelake_analysis::watch::{
-    MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_HISTORY_MS, Regression, RegressionCause,
+    MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, Regression, RegressionCause,
     RegressionSearch, RolloutOutcome, TimeSpan,
 };
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
@@ -16,7 +16,7 @@ use crate::reader::{ProfiledFleet, select_service};
 const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
 /// How far into the past the search for regressions reads profiles. It includes the history with which a new version is compared. Two more
 /// hours are added, because the previous version may have stopped before the new one began.
-const LOOK_BACK_MS: i64 = REGRESSION_HISTORY_MS + 2 * HOUR_MS;
+const LOOK_BACK_MS: i64 = REGRESSION_LOOKBACK_MS + 2 * HOUR_MS;
 /// Once a day, the search for regressions reaches this far back, to find costs that grow gradually.
 const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
 

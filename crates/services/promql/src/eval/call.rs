@@ -194,7 +194,7 @@ fn label_replace(
         promql_execution_error(format!("invalid regular expression in label_replace(): {}", error.reason))
     })?;
     relabel(evaluator, vector, |labels| {
-        rules.relabel_and_report_if_kept(labels);
+        rules.apply(labels);
     })
 }
 

@@ -136,7 +136,7 @@ impl Names {
         let mut stack_ids = Vec::new();
         let bytes = count_nodes(frame) * (NODE_BYTES + StackFilterLocationMatcher::WORKING_BYTES_PER_STACK);
         memory.reserve_bytes(bytes)?;
-        table.intern_symbols_of_profile(frame, &mut stack_ids);
+        table.intern_profile_symbols(frame, &mut stack_ids);
         let snapshot = table.snapshot();
         let mut matcher = StackFilterLocationMatcher::new(&snapshot, filter, "");
         while matcher.match_batch_and_report_if_more() {

@@ -225,7 +225,7 @@ async fn a_query_runs_as_long_as_its_querier_says_so() {
     assert_eq!(world.poll("a", &id).await.0, v1::AsyncQueryStatus::InProgress);
 
     // From now on, its heartbeats fail.
-    world.faults.inject_into_requests_for_matching_keys(StorageOperation::Put, ".run", 0, 1_000, StorageFault::Fail);
+    world.faults.inject_for_matching_keys(StorageOperation::Put, ".run", 0, 1_000, StorageFault::Fail);
     for _ in 0..7 {
         world.clock.wait_for_pending_sleeps(1).await;
         world.clock.advance(HEARTBEAT_EVERY);

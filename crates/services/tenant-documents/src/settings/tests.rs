@@ -82,7 +82,7 @@ async fn everything_has_a_bound() {
 async fn changes_at_the_same_time_and_lost_answers_lose_nothing() {
     let (settings, faults) = service();
     let a = tenant("a");
-    faults.inject_into_requests_for_matching_keys(StorageOperation::Create, "", 3, 2, StorageFault::LoseAnswer);
+    faults.inject_for_matching_keys(StorageOperation::Create, "", 3, 2, StorageFault::LoseAnswer);
     let changes = (0..8).map(|number| {
         let settings = settings.clone();
         let a = a.clone();

@@ -54,7 +54,7 @@ impl SampleFetchPlan {
     /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first
     /// partition is included even if it is larger. `partition_numbers` must be ascending.
     #[boxed]
-    pub async fn partitions_that_fit<'p>(
+    pub async fn partitions_within_fetch_limit<'p>(
         &self,
         reader: &BlockReader,
         partition_numbers: &'p [u16],

@@ -87,7 +87,7 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
     frame.stack_ends.push(frame.stack_locations.len() as u32);
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame, &mut stacks);
+    table.intern_profile_symbols(&frame, &mut stacks);
     (Arc::new(table.snapshot()), stacks)
 }
 

@@ -404,7 +404,7 @@ async fn a_catalog_that_was_never_read_takes_two_rounds() {
         flushed(&writer, at, at + 1).await;
     }
     for operation in [StorageOperation::List, StorageOperation::Get] {
-        faults.inject_into_requests_for_matching_keys(operation, "", 0, 10_000, StorageFault::Delay(LATENCY));
+        faults.inject_for_matching_keys(operation, "", 0, 10_000, StorageFault::Delay(LATENCY));
     }
     let rounds = async |catalog: &CatalogStore, version: u64| {
         let started = tokio::time::Instant::now();

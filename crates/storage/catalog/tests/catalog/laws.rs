@@ -97,13 +97,7 @@ async fn run(seed: u64) {
             [StorageFault::Fail, StorageFault::LoseAnswer, StorageFault::Conflict][random.random_range(0..3)].clone();
         // A read cannot fail with "already exists".
         let fault = if operation == StorageOperation::Get { StorageFault::Fail } else { fault };
-        faults.inject_into_requests_for_matching_keys(
-            operation,
-            "",
-            random.random_range(0..60),
-            random.random_range(0..2),
-            fault,
-        );
+        faults.inject_for_matching_keys(operation, "", random.random_range(0..60), random.random_range(0..2), fault);
     }
     let inner = Arc::new(InMemory::new());
     let store = Arc::new(FaultyStore::new(Arc::clone(&inner) as _, faults.clone()));

@@ -375,7 +375,7 @@ async fn a_repair_that_cannot_be_stored_answers_queries_and_commits_nothing() {
         let mut old = Installation::after_days(2).await;
         old.lose("tenants/t/catalog/", |_| true).await;
         old.restart();
-        old.faults.inject_into_requests_for_matching_keys(
+        old.faults.inject_for_matching_keys(
             StorageOperation::Create,
             "",
             creates_that_succeed,

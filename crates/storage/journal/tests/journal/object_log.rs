@@ -171,20 +171,14 @@ async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many(
             let key = format!("log/{}/{seq:020}", id.name());
             bucket.put(&key, WriteAheadLogSegment::encode_end_of_log_marker("one", id.epoch, seq)).await.unwrap();
         }
-        faults.inject_into_requests_for_matching_keys(
+        faults.inject_for_matching_keys(
             StorageOperation::Get,
             &format!("{:020}", 500),
             0,
             stalls,
             StorageFault::Delay(500 * ROUND_TRIP),
         );
-        faults.inject_into_requests_for_matching_keys(
-            StorageOperation::Get,
-            "",
-            0,
-            10_000,
-            StorageFault::Delay(ROUND_TRIP),
-        );
+        faults.inject_for_matching_keys(StorageOperation::Get, "", 0, 10_000, StorageFault::Delay(ROUND_TRIP));
         let clock = TokioClock::shared();
         let epoch = StoredLogReader::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
         assert_eq!(
@@ -248,9 +242,9 @@ async fn a_tombstone_outlives_its_log() {
     journal.close().await;
     let store = store_on(&bucket, clock.to_shared_clock());
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
-    assert!(!epochs[0].delete_and_report_if_fully_removed().await.unwrap());
+    assert!(!epochs[0].try_purge().await.unwrap());
     assert_eq!(bucket.list("log/").await.unwrap().len(), 1, "the tombstone");
     clock.advance(KEEP + Duration::from_secs(60));
-    assert!(epochs[0].delete_and_report_if_fully_removed().await.unwrap());
+    assert!(epochs[0].try_purge().await.unwrap());
     assert!(open_replayable_logs(&store, "one", None).await.unwrap().is_empty());
 }

@@ -364,7 +364,7 @@ mod tests {
         async fn needs_bucket(&self, cache: &ObjectDiskCache, range: Range<u64>) -> bool {
             let expected = self.content.slice(range.start as usize..range.end as usize);
             let bucket = self.bucket.clone().with_local_cache(cache.clone());
-            self.faults.inject_into_requests_for_matching_keys(StorageOperation::Get, KEY, 0, 1000, StorageFault::Fail);
+            self.faults.inject_for_matching_keys(StorageOperation::Get, KEY, 0, 1000, StorageFault::Fail);
             let size = self.content.len() as u64;
             let without = bucket.get_immutable_ranges(KEY, size, std::slice::from_ref(&range)).await;
             self.faults.clear();

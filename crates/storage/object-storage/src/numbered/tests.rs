@@ -19,7 +19,7 @@ async fn add(words: &VersionedTenantDocument<Content>, tenant: &TenantId, word: 
         content.words.push(word.to_owned());
         Ok(())
     };
-    words.edit_in_place(tenant, change).await.unwrap();
+    words.update_with(tenant, change).await.unwrap();
 }
 
 async fn read(words: &VersionedTenantDocument<Content>, tenant: &TenantId) -> (u64, String) {
@@ -33,7 +33,7 @@ async fn each_change_builds_on_the_one_before() {
     add(&words, &a, "x").await;
     add(&words, &a, "y").await;
     assert_eq!(read(&words, &a).await, (2, "xy".to_owned()));
-    let refused = words.edit_in_place(&a, |_| Err(StatusError::invalid_argument("no"))).await.unwrap_err();
+    let refused = words.update_with(&a, |_| Err(StatusError::invalid_argument("no"))).await.unwrap_err();
     assert_eq!(refused.message, "no");
     assert_eq!(read(&words, &a).await, (2, "xy".to_owned()));
     assert!(words.read_newest(&TenantId::parse("b").unwrap()).await.unwrap().is_none());

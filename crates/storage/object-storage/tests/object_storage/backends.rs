@@ -105,7 +105,7 @@ async fn a_store_that_overwrites_is_refused_with_a_remedy() {
 async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
     let (bucket, faults) = faulty(RetryPolicy::single_attempt());
     bucket.put("large", vec![0; 64 << 20].into()).await.unwrap();
-    faults.inject_into_requests_for_matching_keys(
+    faults.inject_for_matching_keys(
         StorageOperation::Get,
         "",
         0,

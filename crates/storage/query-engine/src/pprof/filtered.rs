@@ -39,14 +39,14 @@ impl FilteredExport<'_> {
         let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
         let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
         let tree = FilteredSymbols::new(&matcher);
-        let kept_locations = matcher.kept_locations_lister();
+        let kept_locations = matcher.kept_locations_collector();
         let site = CallSite::resolve(&tree, &filter.call_site);
         let mut translator = SymbolTranslator::new(&*symbols, false);
         let mut of_names = Vec::new();
         let mut path = Vec::new();
         for (labels, group) in self.groups() {
             let marks: Vec<u32> =
-                labels.iter().map(|(name, value)| builder.intern_location_that_encodes_label(name, value)).collect();
+                labels.iter().map(|(name, value)| builder.intern_label_location(name, value)).collect();
             let sums = StackSums::new(symbols.stack_count());
             let mut sums = sum_stacks(source, &group, series_filter, filter, sums, false, stats).await?.into_parts();
             sums.retain(|(stack, _)| tree.function_node(*stack) != 0 && site.accepts_stack(&tree, *stack));

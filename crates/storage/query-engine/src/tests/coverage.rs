@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::{PushTimesAndSums, PushTimesAndSumsQuery};
+use flamelake_model::coverage::{PushSummaries, PushSummariesQuery};
 use flamelake_model::empty_profile;
 use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
 
@@ -21,8 +21,8 @@ fn pushes() -> Vec<TestProfile> {
     ]
 }
 
-fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNames) -> PushTimesAndSums {
-    let query = PushTimesAndSumsQuery {
+fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNames) -> PushSummaries {
+    let query = PushSummariesQuery {
         may_pool: true,
         selection: selection(selector, 0, 100),
         profile_ids: Vec::new(),
@@ -36,8 +36,8 @@ fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabe
     found
 }
 
-fn describe(coverage: &PushTimesAndSums) -> Vec<String> {
-    let line = |process: &flamelake_model::coverage::ProcessPushTimesAndSums| {
+fn describe(coverage: &PushSummaries) -> Vec<String> {
+    let line = |process: &flamelake_model::coverage::PushSummariesOfProcess| {
         let sums = process
             .groups
             .iter()

@@ -1,6 +1,6 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::top_k::{GlobalTopK, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
 use flamelake_pprof::{ExpectedTruncationResult, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
 
 use super::*;
@@ -39,7 +39,7 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
     (0..3).map(source).collect()
 }
 
-fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopK<1>>) -> Vec<u8> {
+fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopKTree<1>>) -> Vec<u8> {
     let shown = top_k.map(|top_k| top_k.to_visible_call_paths().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
@@ -55,19 +55,19 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
     builder
 }
 
-fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> GlobalTopK<1> {
+fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> GlobalTopKTree<1> {
     let demand = HeaviestNodesRequest::for_first_round(max_nodes);
     let query =
         PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
-    match GlobalTopK::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
+    match GlobalTopKTree::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
         TopKSearchOutcome::Exact(top_k) => top_k,
         other => panic!("complete trees must give an exact result in the first round: {other:?}"),
     }
 }
 
-fn expected(top_k: &GlobalTopK<1>) -> ExpectedTruncationResult {
+fn expected(top_k: &GlobalTopKTree<1>) -> ExpectedTruncationResult {
     ExpectedTruncationResult {
         total: top_k.total(),
         threshold: top_k.smallest_shown_total(),

@@ -7,7 +7,7 @@ use std::ops::Range;
 use flamelake_model::package::{CodeOrigin, FunctionSymbol};
 use flamelake_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
 
-use crate::{FunctionAndLineNumber, SymbolSource, name_unsymbolised_frame};
+use crate::{FunctionAndLineNumber, SymbolSource, unsymbolised_frame_name};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
@@ -152,7 +152,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
         let binary = self.symbols.mapping(mapping).filename;
         if function == UNNAMED {
             return self.test_rules(FunctionSymbol {
-                name: &name_unsymbolised_frame(binary, address),
+                name: &unsymbolised_frame_name(binary, address),
                 file: "",
                 binary,
             });

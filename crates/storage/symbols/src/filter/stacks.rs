@@ -41,7 +41,7 @@ impl StackFilterLocationMatcher<'_> {
 
     /// Returns a function that takes a stack id, and appends the stack's locations that the filter keeps to a vector, leaf first. Call this
     /// only after [`match_batch_and_report_if_more`](Self::match_batch_and_report_if_more) has returned false.
-    pub fn kept_locations_lister(&self) -> impl Fn(u32, &mut Vec<u32>) {
+    pub fn kept_locations_collector(&self) -> impl Fn(u32, &mut Vec<u32>) {
         let stacks = self.match_stacks();
         move |stack, out| {
             let mut at = stacks[stack as usize].end as usize;

@@ -13,7 +13,7 @@ use foldhash::fast::RandomState;
 
 use super::StackFilterLocationMatcher;
 use super::locations::{NAMED, STARTS, UNNAMED, slot};
-use crate::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, name_unsymbolised_frame};
+use crate::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, unsymbolised_frame_name};
 
 const NO_FILE: &str = "(no file)";
 const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
@@ -145,7 +145,7 @@ impl<'a> Names<'a> {
         let granularity = matcher.filter.granularity;
         let (name, file, start_line): (Cow<'a, str>, _, _) = if frame.function == UNNAMED {
             let LocationView { mapping, address, .. } = symbols.location(location);
-            (name_unsymbolised_frame(symbols.mapping(mapping).filename, address).into(), "", 0)
+            (unsymbolised_frame_name(symbols.mapping(mapping).filename, address).into(), "", 0)
         } else {
             let view = symbols.function(frame.function);
             (view.name.into(), view.filename, view.start_line)

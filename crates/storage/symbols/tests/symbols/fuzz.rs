@@ -52,7 +52,7 @@ fn fuzz_intern() {
         if shared.memory_bytes() > 16 << 20 {
             shared = SymbolTable::new();
         }
-        shared.intern_symbols_of_profile(&frame, &mut stacks);
+        shared.intern_profile_symbols(&frame, &mut stacks);
         assert_eq!(stacks.len(), frame.stack_ends.len());
         let source = shared.snapshot();
         for (number, stack) in (0..).zip(&stacks) {

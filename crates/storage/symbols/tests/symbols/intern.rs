@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use flamelake_model::ProfileId;
 use flamelake_pprof::frame::{Function, Line, Location, Mapping, ProfileFrame, StringTable, ValueType};
-use flamelake_symbols::{SymbolSource, SymbolTable, name_unsymbolised_frame};
+use flamelake_symbols::{SymbolSource, SymbolTable, unsymbolised_frame_name};
 use proptest::prelude::*;
 
 /// Renders all fields of a location as text.
@@ -80,7 +80,7 @@ fn functions_of_frame(frame: &ProfileFrame, stack: u32) -> Vec<String> {
     let names = locations[..shown].iter().flat_map(|location| match frame.location_lines(location) {
         [] => {
             let binary = frame.strings.get(frame.mappings[location.mapping as usize].filename);
-            vec![name_unsymbolised_frame(binary, location.address)]
+            vec![unsymbolised_frame_name(binary, location.address)]
         }
         lines => lines.iter().map(|line| name(frame, line)).collect(),
     });
@@ -161,9 +161,9 @@ proptest! {
         let mut taken = Vec::new();
         for frame in &frames {
             let mut stacks = Vec::new();
-            table.intern_symbols_of_profile(frame, &mut stacks);
+            table.intern_profile_symbols(frame, &mut stacks);
             let mut again = Vec::new();
-            table.intern_symbols_of_profile(frame, &mut again);
+            table.intern_profile_symbols(frame, &mut again);
             prop_assert_eq!(&stacks, &again);
             taken.push((stacks, table.snapshot()));
         }
@@ -206,7 +206,7 @@ fn an_inlined_location_unfolds_outermost_first() {
     frame.stack_ends = vec![2, 4, 6, 8];
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_symbols_of_profile(&frame, &mut stacks);
+    table.intern_profile_symbols(&frame, &mut stacks);
     let snapshot = table.snapshot();
     assert_eq!(functions_of_source(&snapshot, stacks[0]), ["inner", "outer", "main"]);
     assert_eq!(functions_of_source(&snapshot, stacks[1]), ["0x7", "main"], "an address where there is no function");

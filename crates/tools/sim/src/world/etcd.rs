@@ -40,7 +40,7 @@ impl World {
         match fault {
             EtcdFault::Down => keys.simulate_outage(true),
             EtcdFault::Up => keys.simulate_outage(false),
-            EtcdFault::Wipe => keys.simulate_loss_of_all_keys(),
+            EtcdFault::Wipe => keys.simulate_data_loss(),
             EtcdFault::ExpireLeases => keys.expire_leases(),
             EtcdFault::Compact => keys.discard_revision_history(),
             EtcdFault::CutWatches => keys.end_all_watches(),

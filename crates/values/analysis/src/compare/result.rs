@@ -117,7 +117,7 @@ pub struct UntestedFunction {
 /// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "FunctionShares")]
-pub struct FunctionSharesOfTotalCost {
+pub struct FunctionCostShares {
     /// Name of the function.
     pub function: String,
     /// The function's self cost (without callees) as a share of the total, in the baseline and in the candidate.
@@ -276,7 +276,7 @@ pub struct Comparison {
     /// Number of functions that were skipped because they cost too little.
     pub left_out: usize,
     /// If requested, all functions, largest difference first, truncated to the limit.
-    pub functions: Vec<FunctionSharesOfTotalCost>,
+    pub functions: Vec<FunctionCostShares>,
     /// The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If
     /// there were too few profiles for a test, their growth may be chance. Older servers do not send this list.
     pub regressions: Option<Vec<RegressedFunction>>,

@@ -10,7 +10,7 @@ use std::ops::Range;
 use flamelake_model::function_series::SelfOrTotal;
 
 use super::function_tests::{FunctionTest, FunctionTests, PROFILES_MIN};
-use super::observations::ComparisonRequestProperties;
+use super::observations::ComparisonContext;
 use super::order;
 use super::result::{
     Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, RegressedFunction, RegressionVerdict,
@@ -19,7 +19,7 @@ use super::result::{
 use super::summary::WORK_NOTED;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL, position};
 use super::work::{Estimate, Work, WorkSource};
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::finding::ReleaseVerdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
@@ -44,7 +44,7 @@ const SUSPECT_SHARE: f64 = 0.5;
 
 /// Whether the comparison can give a pass or fail verdict on a release. That requires two versions of a service, each with enough seconds
 /// of profiles. The minimum is the same as in the server's background search for regressions.
-pub(super) fn is_release(found: &Comparison, setup: &ComparisonRequestProperties) -> bool {
+pub(super) fn is_release(found: &Comparison, setup: &ComparisonContext) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
@@ -276,11 +276,7 @@ impl<'a> Review<'a, '_> {
     }
 
     fn format_amount(&self, fraction: f64, found: &Comparison) -> String {
-        format!(
-            "{}{}",
-            format_rate_or_amount_with_unit(fraction * self.whole, &found.value_unit),
-            found.amount_scope_suffix()
-        )
+        format!("{}{}", format_aggregated_value(fraction * self.whole, &found.value_unit), found.amount_scope_suffix())
     }
 
     fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdict> {

@@ -97,7 +97,7 @@ impl ComparisonTable {
         for (side, (trees, weight)) in
             (0..2).flat_map(|side| baseline_and_candidate[side].iter().map(move |part| (side, part)))
         {
-            let mut values = paths.add_trees_and_list_self_values(trees);
+            let mut values = paths.add_trees(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
             // Add up the integer values of each path before weighting them. Otherwise rounding would depend on how the profiles are
@@ -206,8 +206,7 @@ impl ComparisonTable {
     /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `process_running_ms` is the total running time of
     /// the processes in the row.
     pub fn add_row(&mut self, row: ComparisonRowScope, call_trees: &[CallTreeSet], process_running_ms: i64) {
-        let values =
-            Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees_and_list_self_values(trees)));
+        let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {

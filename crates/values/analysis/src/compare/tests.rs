@@ -113,7 +113,7 @@ fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
 
 /// Checks that at most 5 % of the comparisons of an unchanged service report any function.
 fn false_alarms(kind: &str, before: SyntheticService, after: SyntheticService) {
-    let alarms = rate(flamelake_testkit::iteration_count_for_test_mode(200, 1_000), before, after, |comparison| {
+    let alarms = rate(flamelake_testkit::test_iteration_count(200, 1_000), before, after, |comparison| {
         !comparison.changed.is_empty()
     });
     println!("false alarms, {kind}: {:.1} %", alarms * 100.0);
@@ -226,12 +226,8 @@ fn what_has_too_few_profiles_is_not_judged() {
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
     let table = ComparisonTable::new(&Default::default(), 1.0);
-    let nothing = super::compare_profile_sets(
-        [&ProfileSetCosts::default(); 2],
-        &table,
-        &ComparisonRequestProperties::default(),
-        &OPTIONS,
-    );
+    let nothing =
+        super::compare_profile_sets([&ProfileSetCosts::default(); 2], &table, &ComparisonContext::default(), &OPTIONS);
     let summary = "Neither side has profiles.".to_owned();
     let side = ProfileSetTotals { text: "0".to_owned(), ..ProfileSetTotals::default() };
     let baseline = side.clone();

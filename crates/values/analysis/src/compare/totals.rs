@@ -1,8 +1,8 @@
 //! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
-use super::observations::{ComparisonRequestProperties, ProfileSetCosts};
+use super::observations::{ComparisonContext, ProfileSetCosts};
 use super::result::{Comparison, ProfileSetTotals};
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
 /// Process counts that differ by less than this fraction are treated as equal.
@@ -13,11 +13,7 @@ const LENGTH_TOLERANCE: f64 = 0.1;
 
 /// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
 /// functions yet.
-pub(super) fn compare_totals(
-    sides: [&ProfileSetCosts; 2],
-    setup: &ComparisonRequestProperties,
-    same_load: bool,
-) -> Comparison {
+pub(super) fn compare_totals(sides: [&ProfileSetCosts; 2], setup: &ComparisonContext, same_load: bool) -> Comparison {
     let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
     let present: Vec<&AggregatedProfileValue> = readings.iter().filter(|reading| reading.profiles > 0).collect();
     let has = |measure| present.iter().any(|reading| reading.measure == measure);
@@ -49,14 +45,7 @@ pub(super) fn compare_totals(
         let profiles = reading.profiles as usize;
         let total = reading.sum;
         let name = sides[side].name.clone();
-        ProfileSetTotals {
-            profiles,
-            total,
-            name,
-            reading,
-            value,
-            text: format_rate_or_amount_with_unit(value, &value_unit),
-        }
+        ProfileSetTotals { profiles, total, name, reading, value, text: format_aggregated_value(value, &value_unit) }
     });
     let total_change = (has_both && baseline.value > 0.0).then(|| candidate.value.max(0.0) / baseline.value - 1.0);
     let mut notes = Vec::new();

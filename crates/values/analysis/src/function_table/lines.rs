@@ -6,7 +6,7 @@ use flamelake_model::package::is_script_file;
 use flamelake_model::stack_filter::FramePosition;
 
 use super::FunctionCostTable;
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::cost::{SampleCost, SelfAndTotalCost};
 use crate::overview::FunctionWithHottestLine;
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
@@ -104,7 +104,7 @@ impl FunctionCostTable {
             function: name.to_owned(),
             place: find_hottest(&lines),
             value,
-            text: format_rate_or_amount_with_unit(value, value_unit),
+            text: format_aggregated_value(value, value_unit),
         };
         functions.into_iter().take(max_functions).map(describe).collect()
     }

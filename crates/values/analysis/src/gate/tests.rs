@@ -101,7 +101,7 @@ fn added_and_removed_benchmarks_are_listed_and_not_judged() {
 #[test]
 fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
     let mut runs = read_recording("verdicts/uuid-base");
-    let rounds = flamelake_testkit::iteration_count_for_test_mode(60, 400);
+    let rounds = flamelake_testkit::test_iteration_count(60, 400);
     let fails = |seed: &u64| {
         runs.shuffle(&mut StdRng::seed_from_u64(*seed));
         let (old, new) = runs.split_at(runs.len() / 2);

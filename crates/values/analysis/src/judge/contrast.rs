@@ -208,7 +208,7 @@ impl<'a> Contrast<'a> {
     /// cores.
     fn count_least(&self, bar: Bar) -> f64 {
         let candidate = &self.sides[1];
-        let share_of_rate_min = self.subject.rate_min() / candidate.usage.total_of_all_processes();
+        let share_of_rate_min = self.subject.rate_min() / candidate.usage.fleet_total();
         self.subject.share_min().max(share_of_rate_min).max(bar.of_total) * candidate.column.total()
     }
 
@@ -294,7 +294,7 @@ impl<'a> Contrast<'a> {
         Ok(Some(DetectedRegression {
             function,
             measured: self.name_in_profiles(lead.measured.function),
-            growth: lead.measured.growth.times(candidate.usage.total_of_all_processes() / candidate.column.total()),
+            growth: lead.measured.growth.times(candidate.usage.fleet_total() / candidate.column.total()),
             others,
             explanation: lead.explanation.clone(),
             basis: self.describe_basis(&lead.measured),

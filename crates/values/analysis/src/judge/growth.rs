@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::subject::MeasuredResource;
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::percent::format_percent;
 
 /// The average resource usage of a set of processes within a time span.
@@ -17,7 +17,7 @@ pub struct FleetResourceUsage {
 
 impl FleetResourceUsage {
     /// Returns the average usage of all processes together.
-    pub fn total_of_all_processes(self) -> f64 {
+    pub fn fleet_total(self) -> f64 {
         self.per_process * self.processes
     }
 }
@@ -81,7 +81,7 @@ pub(crate) fn describe_indirect_growth(amount: &str) -> String {
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.
 pub(crate) fn format_rate(subject: MeasuredResource, per_second: f64) -> String {
     let (amount, unit) = subject.to_display_rate(per_second);
-    format_rate_or_amount_with_unit(amount, unit)
+    format_aggregated_value(amount, unit)
 }
 
 /// Returns a sentence saying that the request handler `handler` and all its callees grew evenly by `fraction`, which can mean more requests

@@ -52,23 +52,23 @@ impl AggregatedProfileValues {
     }
 
     /// The rate, average or sum of all selected profiles in each time step. `None` for a step that no profile covers.
-    pub fn total_values_by_time_step(&self) -> Vec<Option<f64>> {
+    pub fn total_value_series(&self) -> Vec<Option<f64>> {
         self.values_by_step(&self.total)
     }
 
     /// The rate, average or sum of one group in each time step. `None` for a step in which the group's processes have no profiles.
-    pub fn group_values_by_time_step(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
+    pub fn value_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
         self.values_by_step(self.find_group(group_by_values))
     }
 
     /// The plain sum of the profiles that begin in each step. `None` where none begins.
-    pub fn total_sample_sums_by_time_step(&self) -> Vec<Option<i64>> {
+    pub fn total_sample_sum_series(&self) -> Vec<Option<i64>> {
         self.sums_by_step(&self.total)
     }
 
-    /// Like [`total_sample_sums_by_time_step`](Self::total_sample_sums_by_time_step), but only for the samples whose group-by labels have
+    /// Like [`total_sample_sum_series`](Self::total_sample_sum_series), but only for the samples whose group-by labels have
     /// the values in `group_by_values`.
-    pub fn group_sample_sums_by_time_step(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
+    pub fn sample_sum_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
         self.sums_by_step(self.find_group(group_by_values))
     }
 

@@ -3,7 +3,7 @@
 mod charts;
 mod money;
 
-use flamelake_model::coverage::{ConsecutivePushesSummary, ProcessPushTimesAndSums};
+use flamelake_model::coverage::{ConsecutivePushesSummary, PushSummariesOfProcess};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::{TimeRange, TimestampMs};
 use proptest::prelude::*;
@@ -48,7 +48,7 @@ fn read(
 ) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = PushTimesAndSums::new(steps.push_summary_interval_ms());
+    let mut coverage = PushSummaries::new(steps.push_summary_interval_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
@@ -61,10 +61,11 @@ fn read(
                 summary.timed_pushes = 0;
                 summary.duration_ns = 0;
             }
-            let groups = vec![GroupSampleSums { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
+            let groups =
+                vec![SampleSumsOfLabelGroup { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
             let processes =
-                vec![ProcessPushTimesAndSums { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage.merge(PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.push_summary_interval_ms()) });
+                vec![PushSummariesOfProcess { labels: process(push.pod), summaries: vec![summary], groups }];
+            coverage.merge(PushSummaries { processes, ..PushSummaries::new(steps.push_summary_interval_ms()) });
         }
     }
     let mut sample_labels = SampleLabelNames::default();
@@ -126,10 +127,10 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
             assert_eq!((total.measure, &*total.text), (AggregationMethod::Rate, "1.00 cores"), "{}", pushes[0].pod);
             assert_eq!(total.profiles, pushes.len() as u64);
             [total.value, total.per_process, total.processes].into_iter().for_each(|it| assert_near(it, 1.0, 1e-9));
-            let series: Vec<f64> = readings.total_values_by_time_step().into_iter().flatten().collect();
+            let series: Vec<f64> = readings.total_value_series().into_iter().flatten().collect();
             assert!(!series.is_empty());
             series.into_iter().for_each(|value| assert_near(value, 1.0, 1e-9));
-            assert_eq!(readings.total_sample_sums_by_time_step().into_iter().flatten().sum::<i64>(), total.sum);
+            assert_eq!(readings.total_sample_sum_series().into_iter().flatten().sum::<i64>(), total.sum);
             assert_eq!(kinds(&readings), if seconds == 3600 { &[][..] } else { &["partial_coverage"] });
         }
     }
@@ -143,7 +144,7 @@ fn processes_in_different_rhythms_add_up() {
         .map(|some| read(CPU, &rhythms()[some].concat(), 3600, &[], Some(15_000)).steps_per_push_interval());
     assert_eq!(rounds, [1, 1, 4]);
     assert!(values(&readings).iter().all(|(_, cores)| *cores == 1.0), "{:?}", values(&readings));
-    readings.total_values_by_time_step().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
+    readings.total_value_series().into_iter().for_each(|value| assert_near(value.unwrap(), 8.0, 1e-9));
 }
 
 #[test]
@@ -163,7 +164,7 @@ fn rows_share_one_denominator() {
     let (_, old) = &readings.values_by_label_group()[1];
     assert_eq!((old.seconds, old.profiles, old.last_ms - old.first_ms), (900.0, 90, 890_000));
     assert_near(old.per_process, 1.0, 1e-9);
-    assert_eq!(readings.group_values_by_time_step(&[Some("old".to_owned())]).iter().flatten().count(), 60);
+    assert_eq!(readings.value_series_for_group(&[Some("old".to_owned())]).iter().flatten().count(), 60);
     assert_near(cores(&[agent("a", 1.0, 10, 10, 0..10), agent("b", 1.0, 10, 10, 10..20)].concat(), 60), 1.0, 1e-9);
 }
 
@@ -204,7 +205,7 @@ fn profiles_without_a_duration_show_their_sum() {
     let file = snapshot("file", 100, &[("", 7_000_000_000)]);
     let alone = read(CPU, std::slice::from_ref(&file), 3600, &[], None);
     assert_eq!((alone.total().measure, &*alone.total().text), (AggregationMethod::Sum, "7.00s"));
-    assert_eq!(alone.total_values_by_time_step().into_iter().flatten().collect::<Vec<_>>(), [7e9]);
+    assert_eq!(alone.total_value_series().into_iter().flatten().collect::<Vec<_>>(), [7e9]);
     assert_eq!((kinds(&alone), alone.group_profiles_by_weight()[0].factor), (vec!["no_duration".to_owned()], 1.0));
     let mixed = read(CPU, &[agent("a", 1.0, 10, 10, 0..700), vec![file]].concat(), 700, &["pod"], None);
     let texts: Vec<String> = mixed.values_by_label_group().into_iter().map(|(_, reading)| reading.text).collect();
@@ -229,7 +230,7 @@ fn a_state_that_is_absent_from_a_push_is_zero() {
     let readings = read(HEAP, &pushes, 60, &["handler"], Some(15_000));
     assert_eq!(values(&readings), named(&[("cart", 12.0), ("export", 10.0)]));
     assert_eq!((readings.total().value, readings.total().measure), (22.0, AggregationMethod::Average));
-    let export = readings.group_values_by_time_step(&[Some("export".to_owned())]);
+    let export = readings.value_series_for_group(&[Some("export".to_owned())]);
     assert_eq!(export, [Some(40.0), Some(0.0), Some(0.0), Some(0.0), None]);
     pushes.push(snapshot("a", 60, &[("", 0)]));
     assert_eq!(values(&read(HEAP, &pushes, 60, &["handler"], None)), named(&[("cart", 9.6), ("export", 8.0)]));
@@ -243,7 +244,7 @@ fn a_process_does_not_count_more_because_it_pushes_more_often() {
     assert_eq!(values(&readings), named(&[("a", 100.0), ("b", 400.0)]));
     let total = readings.total();
     assert_eq!((total.value, total.together, total.processes), (250.0, 500.0, 2.0));
-    readings.total_values_by_time_step().into_iter().for_each(|value| assert_near(value.unwrap(), 250.0, 1e-9));
+    readings.total_value_series().into_iter().for_each(|value| assert_near(value.unwrap(), 250.0, 1e-9));
 }
 
 #[test]
@@ -317,6 +318,6 @@ proptest! {
         if groups.iter().all(|(_, group)| group.measure == total.measure) {
             assert_near(groups.iter().map(|(_, group)| group.value).sum(), total.value, 1e-9);
         }
-        prop_assert!(readings.total_values_by_time_step().into_iter().flatten().all(f64::is_finite));
+        prop_assert!(readings.total_value_series().into_iter().flatten().all(f64::is_finite));
     }
 }

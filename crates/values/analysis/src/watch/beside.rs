@@ -36,6 +36,6 @@ pub(super) fn compare_processes(fleets: [&ServiceProcesses; 2], since_ms: i64, s
     (counts[0].min(counts[1]) >= PROCESSES_MIN && factor.ln() >= STANDARD_ERRORS_MIN * error && has_sum_grown)
         .then_some(
             CostGrowth { actual: 1.0, expected: 1.0 / factor }
-                .times(fleets[1].average_resource_usage_in(span).total_of_all_processes()),
+                .times(fleets[1].average_resource_usage_in(span).fleet_total()),
         )
 }

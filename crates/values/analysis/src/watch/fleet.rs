@@ -44,7 +44,7 @@ impl TimeSpan {
 
     /// Returns the intersection of this span and `other`.
     #[must_use]
-    pub fn intersect_with(self, other: Self) -> Self {
+    pub fn intersection(self, other: Self) -> Self {
         Self::new(self.from_ms.max(other.from_ms), self.until_ms.min(other.until_ms))
     }
 
@@ -128,12 +128,12 @@ impl ProcessUsageHistory {
 
     /// Returns how much the process used within `span`, in the unit of the profile type, such as nanoseconds of CPU time.
     pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
-        self.points.iter().map(|point| point.span.intersect_with(span).length_ms() as f64 / 1000.0 * point.value).sum()
+        self.points.iter().map(|point| point.span.intersection(span).length_ms() as f64 / 1000.0 * point.value).sum()
     }
 
     /// Returns the milliseconds within `span` for which the process has profiles.
     pub(super) fn time_in(&self, span: TimeSpan) -> i64 {
-        self.points.iter().map(|point| point.span.intersect_with(span).length_ms()).sum()
+        self.points.iter().map(|point| point.span.intersection(span).length_ms()).sum()
     }
 }
 
@@ -168,7 +168,7 @@ impl ServiceProcesses {
 
     /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`USAGE_INTERVAL_MS`].
     /// `is_snapshot_type` is true for snapshot values such as memory in use.
-    pub fn from_readings(
+    pub fn from_profile_values(
         selector: Selector,
         readings: &AggregatedProfileValues,
         is_snapshot_type: bool,
@@ -257,7 +257,7 @@ impl ServiceProcesses {
     /// `span`. Time in which no process ran is left out of both averages.
     pub fn average_resource_usage_in(&self, span: TimeSpan) -> FleetResourceUsage {
         let process_ms = self.time_in(span) as f64;
-        let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersect_with(span))).max(1) as f64;
+        let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersection(span))).max(1) as f64;
         FleetResourceUsage {
             per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0),
             processes: process_ms / covered_ms,
@@ -286,7 +286,7 @@ impl ServiceProcesses {
             [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
             _ => 1.0,
         };
-        self.average_resource_usage_in(span).total_of_all_processes() * duty
+        self.average_resource_usage_in(span).fleet_total() * duty
     }
 
     /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::HOUR_MS;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::package::is_application_code;
-use flamelake_model::top_k::CallTreeOfDataSource;
+use flamelake_model::top_k::PartialCallTree;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ use super::fleet::{
     count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
-use crate::amount::format_rate_or_amount_with_unit;
+use crate::amount::format_aggregated_value;
 use crate::finding::ProcessRestart;
 use crate::judge::growth::FleetResourceUsage;
 use crate::judge::noise::quantile;
@@ -55,7 +55,7 @@ const RESTARTS_MAX: usize = 64;
 
 /// A function that holds memory or goroutines.
 #[derive(Clone, Debug, PartialEq)]
-pub struct LeakSite {
+pub struct LeakCandidate {
     /// The function to which the memory or goroutines are attributed. It is the innermost function in their stacks that is the service's
     /// own code, as opposed to a library.
     pub function: String,
@@ -69,7 +69,7 @@ pub struct LeakSite {
 ///
 /// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
 /// innermost function outside the runtime is used.
-pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
+pub fn list_leak_candidates(tree: &Tree, push_count: u64) -> Vec<LeakCandidate> {
     let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
     // Walk the call tree, and record two things for each node. `calls` gets the node's parent and function name. `best` gets the function
@@ -88,14 +88,17 @@ pub fn find_leak_sites(tree: &Tree, push_count: u64) -> Vec<LeakSite> {
             values.push((node, value));
         }
     }
-    let stacks =
-        CallTreeOfDataSource::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
+    let stacks = PartialCallTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
     let sums = stacks.function_sums(&FunctionSelector::All);
     let push_count = push_count.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
-        Some(LeakSite { own: own.get(name)? / push_count, total: total as f64 / push_count, function: name.to_owned() })
+        Some(LeakCandidate {
+            own: own.get(name)? / push_count,
+            total: total as f64 / push_count,
+            function: name.to_owned(),
+        })
     };
-    let mut sites: Vec<LeakSite> = sums.iter().filter_map(site).collect();
+    let mut sites: Vec<LeakCandidate> = sums.iter().filter_map(site).collect();
     sites.sort_by(|left, right| right.own.total_cmp(&left.own));
     sites
 }
@@ -129,12 +132,12 @@ impl ResourceLeak {
     pub fn describe(&self, resource: MeasuredResource, function: &str) -> String {
         let amount = match resource {
             MeasuredResource::Goroutines => {
-                format!("{} more goroutines", format_rate_or_amount_with_unit(self.per_hour.max(1.0), "count"))
+                format!("{} more goroutines", format_aggregated_value(self.per_hour.max(1.0), "count"))
             }
             MeasuredResource::SampledMemory => {
-                format!("at least {} more", format_rate_or_amount_with_unit(self.per_hour, "bytes"))
+                format!("at least {} more", format_aggregated_value(self.per_hour, "bytes"))
             }
-            _ => format!("{} more", format_rate_or_amount_with_unit(self.per_hour, "bytes")),
+            _ => format!("{} more", format_aggregated_value(self.per_hour, "bytes")),
         };
         let [leaking, examined] = self.processes;
         let pods = if examined > 1 { format!(", in {leaking} of {examined} pods") } else { String::new() };
@@ -260,8 +263,8 @@ impl LeakCheckPlan {
     }
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
-    /// `sites_at_start_middle_end` holds the result of [`find_leak_sites`] for each selection in the plan's `probes`.
-    pub fn choose_leak_suspects(&self, sites_at_start_middle_end: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
+    /// `sites_at_start_middle_end` holds the result of [`list_leak_candidates`] for each selection in the plan's `probes`.
+    pub fn choose_leak_suspects(&self, sites_at_start_middle_end: &[[Vec<LeakCandidate>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in sites_at_start_middle_end {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;

@@ -187,7 +187,7 @@ impl Regression {
                 clear_ms = 0;
                 affected.push((slice, growth));
             } else {
-                clear_ms += slice.span.intersect_with(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
+                clear_ms += slice.span.intersection(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
             // Stop once the extra cost has been absent for two hours. If it returns after that, it is a new regression.
             if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != RegressionCause::Drift {

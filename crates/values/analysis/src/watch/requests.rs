@@ -58,7 +58,7 @@ impl Requests {
             let used = || {
                 environment
                     .average_resource_usage_in(TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS))
-                    .total_of_all_processes()
+                    .fleet_total()
             };
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
             *counts.entry(*cell).or_default() += 1.0;

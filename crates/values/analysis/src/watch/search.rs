@@ -19,7 +19,7 @@ use crate::judge::growth::{NoVerdictReason, describe_doubt};
 use crate::judge::subject::MeasuredResource;
 
 /// How far back profiles are read in order to learn how much a service's costs normally vary.
-pub const REGRESSION_HISTORY_MS: i64 = DAY_MS;
+pub const REGRESSION_LOOKBACK_MS: i64 = DAY_MS;
 /// How long a release must run, counted from its first profile, before it can pass the regression check. That is the warm-up time plus the
 /// time that is compared.
 pub const RELEASE_SOAK_MIN_MS: i64 = WARM_UP_MS + SIDE_MS;
@@ -318,7 +318,7 @@ impl<'a> Scan<'a> {
             let mut longer = (at + PERIOD_COUNT..slices.len()).map(|last| &slices[at + 1..=last]);
             let Some(after) = longer.find(|after| span_of(after).length_ms() >= SIDE_MS) else { break };
             if span_of(after).until_ms <= self.search.span.from_ms
-                || slice.span.from_ms - timeline.slices[0].span.from_ms < REGRESSION_HISTORY_MS / 4
+                || slice.span.from_ms - timeline.slices[0].span.from_ms < REGRESSION_LOOKBACK_MS / 4
             {
                 continue;
             }
@@ -338,7 +338,7 @@ impl<'a> Scan<'a> {
             // profiles after the change, so that it knows the new mix too. Only slower code is then still reported.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms =
-                (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + REGRESSION_HISTORY_MS / 2);
+                (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + REGRESSION_LOOKBACK_MS / 2);
             let again = timeline.prepare(sides, timeline.history(until_ms, &cuts_ms), ContrastPurpose::Step);
             if !matches!(again.judge(), Ok(Some(_))) {
                 continue;
@@ -367,7 +367,7 @@ impl<'a> Scan<'a> {
         let stations = [0, 1, 2, 3, 4].map(|at| {
             let from_ms = all.from_ms + (all.length_ms() - DRIFT_SIDE_MS) * at / 4;
             let is_inside = |slice: &&Slice| {
-                slice.span.intersect_with(TimeSpan::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0
+                slice.span.intersection(TimeSpan::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0
             };
             timeline.slices.iter().filter(is_inside).collect::<Vec<_>>()
         });

@@ -184,7 +184,7 @@ impl<'a> Timeline<'a> {
         stages.into_iter().max_by_key(|at| {
             let own = &self.stages[*at];
             let moment = TimeSpan::new(since_ms - MINUTE_MS, since_ms);
-            (own.fleet.time_in(moment.intersect_with(own.span())), own.span().until_ms)
+            (own.fleet.time_in(moment.intersection(own.span())), own.span().until_ms)
         })
     }
 

@@ -9,7 +9,7 @@ use rand::seq::SliceRandom as _;
 
 use super::*;
 use crate::coverage::{
-    ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums, PushTimesAndSumsQuery,
+    ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, PushSummariesQuery, SampleSumsOfLabelGroup,
 };
 use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
 use crate::function_series::{AllFunctionsTotalPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery};
@@ -90,7 +90,7 @@ fn queries() -> Vec<PartialQuery> {
             labels: true,
         }),
         PartialQuery::TimeSpan(selection()),
-        PartialQuery::Coverage(PushTimesAndSumsQuery {
+        PartialQuery::Coverage(PushSummariesQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: Vec::new(),
@@ -167,9 +167,9 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
         }
         PartialQuery::Coverage(asked) => {
             let summaries = vec![ConsecutivePushesSummary::from_push(timestamp.0, value)];
-            let groups = vec![GroupSampleSums { group, sums: vec![(0, value)] }];
-            let processes = vec![ProcessPushTimesAndSums { labels, summaries, groups }];
-            PartialResult::Coverage(PushTimesAndSums { processes, ..PushTimesAndSums::new(asked.cell_ms) })
+            let groups = vec![SampleSumsOfLabelGroup { group, sums: vec![(0, value)] }];
+            let processes = vec![PushSummariesOfProcess { labels, summaries, groups }];
+            PartialResult::Coverage(PushSummaries { processes, ..PushSummaries::new(asked.cell_ms) })
         }
         PartialQuery::TimeSpan(_) => {
             let at = timestamp.to_ns();
@@ -363,7 +363,7 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let mut apart = CallTreeSet::default();
     let mut merged = CallTreeSet::default();
     apart.add((&tree).into());
-    merged.add_already_merged_tree(tree.clone());
+    merged.add_merged_tree(tree.clone());
     let answer = |result| PartialResultWithStats { result, stats: QueryStats::default() };
     let [apart, merged] =
         [apart, merged].map(|tree_set| move || answer(PartialResult::TreeSet(Box::new(tree_set.clone()))));

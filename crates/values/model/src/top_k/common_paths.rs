@@ -4,7 +4,7 @@
 
 use foldhash::HashMap;
 
-use super::{CallTreeOfDataSource, CallTreeSet, TrieId};
+use super::{CallTreeSet, PartialCallTree, TrieId};
 use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
@@ -48,7 +48,7 @@ impl CallPathUnion {
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
-    pub fn add_trees_and_list_self_values(&mut self, trees: &CallTreeSet) -> Vec<(u32, i64)> {
+    pub fn add_trees(&mut self, trees: &CallTreeSet) -> Vec<(u32, i64)> {
         let numbers = self.paths.merge_and_map_node_ids(&trees.merged);
         let merged =
             numbers[1..].iter().zip(trees.merged.iter_with_name_ids()).map(|(number, (.., value))| (*number, value));
@@ -74,13 +74,13 @@ impl TrieNumbers {
     /// Adds the tree's new paths to `paths`, and appends its self values to `values`, keyed by the node ids in `paths`.
     ///
     /// Each step is a separate loop. The arrays do not fit into the CPU cache, and short loops let the CPU overlap the cache misses.
-    fn add(&mut self, tree: &CallTreeOfDataSource, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
+    fn add(&mut self, tree: &PartialCallTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
         let trie = &**tree.trie();
         let first = values.len();
         self.nodes.resize(trie.node_count(), UNKNOWN);
         self.names.resize(trie.name_count(), UNKNOWN);
         self.nodes[0] = ROOT_NODE;
-        values.extend(tree.values());
+        values.extend(tree.node_values());
         let mut new_nodes = Vec::new();
         for &(mut node, _) in &values[first..] {
             let start = new_nodes.len();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{CallTreeOfDataSource, CallTreeSet, HeaviestNodesRequest, LocalTopK, single_tree};
+use super::{CallTreeSet, HeaviestNodesRequest, LocalTopKTree, PartialCallTree, single_tree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -25,20 +25,20 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 /// The heaviest nodes of the sum of all servers' trees, with their exact values. `SIDES` is 1 for a flame graph, and 2 for a diff, where
 /// each node has values for both compared profiles.
 #[derive(Clone, Debug)]
-pub struct GlobalTopK<const SIDES: usize>(ShownNodes<SIDES>);
+pub struct GlobalTopKTree<const SIDES: usize>(ShownNodes<SIDES>);
 
 /// The outcome of one round of requests in the search for the heaviest nodes across all servers.
 #[derive(Clone, Debug)]
 pub enum TopKSearchOutcome<const SIDES: usize> {
     /// The heaviest nodes are known exactly.
-    Exact(GlobalTopK<SIDES>),
+    Exact(GlobalTopKTree<SIDES>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
     NeedsAnotherRound(HeaviestNodesRequest),
     /// The heaviest nodes cannot be determined from truncated trees. The querier must repeat the query and request the complete trees.
     NeedsWholeTrees,
 }
 
-impl GlobalTopK<1> {
+impl GlobalTopKTree<1> {
     /// Returns the same view that [`Tree::view`](crate::tree::Tree::view) would return for the fully merged tree.
     pub fn view(&self) -> TreeView<'_> {
         TreeView::from_drawable(&&self.0, self.0.nodes().len())
@@ -61,12 +61,12 @@ impl GlobalTopK<1> {
 
     /// Lists the call paths that the flame graph displays, without values, for sending to other servers. Returns `None` if the list is too
     /// large to send.
-    pub fn to_visible_call_paths(&self) -> Option<LocalTopK> {
-        Some(LocalTopK::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+    pub fn to_visible_call_paths(&self) -> Option<LocalTopKTree> {
+        Some(LocalTopKTree::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
-impl GlobalTopK<2> {
+impl GlobalTopKTree<2> {
     /// Returns the same diff that [`FlameGraphDiff::new`] would return for the two fully merged trees.
     pub fn diff(&self) -> Result<FlameGraphDiff, StatusError> {
         let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
@@ -75,7 +75,7 @@ impl GlobalTopK<2> {
     }
 }
 
-impl<const SIDES: usize> GlobalTopK<SIDES> {
+impl<const SIDES: usize> GlobalTopKTree<SIDES> {
     /// Number of nodes, excluding the root.
     pub fn node_count(&self) -> usize {
         self.0.nodes().len() - 1
@@ -101,7 +101,7 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
         if search.is_exact() {
             return Self::verdict(search.copy_shown());
         }
-        let local_lists = |side: &Vec<CallTreeOfDataSource>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
+        let local_lists = |side: &Vec<PartialCallTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
         search.next_demand(requested_nodes, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 
@@ -224,7 +224,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     fn next_demand(&self, before: &HeaviestNodesRequest, local_lists: i64) -> TopKSearchOutcome<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
-        let listed = LocalTopK::from_merge(&self.merge, &self.taken, 0).into_list();
+        let listed = LocalTopKTree::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
             return TopKSearchOutcome::NeedsWholeTrees;
         }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CachedCallTries, CallTreeOfDataSource, CallTreeSet, CallTrie, CompleteTreeConditions};
+use super::{CachedCallTries, CallTreeSet, CallTrie, CompleteTreeConditions, PartialCallTree};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -29,7 +29,7 @@ pub struct HeaviestNodesRequest {
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<LocalTopK>>,
+    pub listed: Option<Arc<LocalTopKTree>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
     pub whole: Option<CompleteTreeConditions>,
 }
@@ -56,11 +56,11 @@ impl HeaviestNodesRequest {
 
     /// Estimates the bytes of memory that the querier needs to fully merge a tree by function name. The result is 0 unless all nodes are
     /// requested, because a search for the heaviest nodes does not fully merge trees.
-    pub(super) fn estimate_merge_bytes(&self, tree: &CallTreeOfDataSource) -> usize {
+    pub(super) fn estimate_merge_bytes(&self, tree: &PartialCallTree) -> usize {
         if self.requests_all_nodes() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
 
-    pub(super) fn listed_tree(&self) -> Option<CallTreeOfDataSource> {
+    pub(super) fn listed_tree(&self) -> Option<PartialCallTree> {
         self.listed.as_ref().map(|listed| listed.with_values(|_| [1, 0], 0))
     }
 }
@@ -68,13 +68,13 @@ impl HeaviestNodesRequest {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalTopK {
+pub struct LocalTopKTree {
     names: Vec<String>,
     nodes: Vec<LocalTopKNode>,
     bound: i64,
 }
 
-/// A node of a [`LocalTopK`].
+/// A node of a [`LocalTopKTree`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalTopKNode {
     /// The index of the parent. The root has 0.
@@ -87,7 +87,7 @@ pub struct LocalTopKNode {
     pub rest: i64,
 }
 
-impl LocalTopK {
+impl LocalTopKTree {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_total_max` is the largest total that an omitted node may have.
     pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
@@ -151,7 +151,7 @@ impl LocalTopK {
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
-    fn whole(tree: &CallTreeOfDataSource) -> Self {
+    fn whole(tree: &PartialCallTree) -> Self {
         let root = LocalTopKNode { rest: tree.value(tree.root()), ..LocalTopKNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
@@ -190,17 +190,17 @@ impl LocalTopK {
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> CallTreeOfDataSource {
+    fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> PartialCallTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
         let trie =
             CallTrie::from_paths_to_nodes(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
-        CallTreeOfDataSource::with_bound(trie, values, bound)
+        PartialCallTree::with_bound(trie, values, bound)
     }
 }
 
-impl From<&LocalTopK> for CallTreeOfDataSource {
-    fn from(top: &LocalTopK) -> Self {
+impl From<&LocalTopKTree> for PartialCallTree {
+    fn from(top: &LocalTopKTree) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
@@ -209,10 +209,10 @@ impl From<&LocalTopK> for CallTreeOfDataSource {
 #[derive(Clone, Debug)]
 pub enum PrunedTreeSet {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(LocalTopK),
+    Top(LocalTopKTree),
     /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries (a tree's
     /// paths without values) that the querier has cached, so that they need not be sent again.
-    Trees(Vec<CallTreeOfDataSource>, Arc<CachedCallTries>),
+    Trees(Vec<PartialCallTree>, Arc<CachedCallTries>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
     Whole(Tree),
@@ -241,34 +241,30 @@ impl CallTreeSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopK> {
+fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopKTree> {
     // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
     // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
-    if CallTreeOfDataSource::have_at_most(&trees[0], small) {
+    if PartialCallTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
     }
     let top = descend(trees, demand, false)?;
     let nearly_whole = top.nodes.len() * WHOLE_FACTOR_OF_TAKEN;
-    if top.bound > 0 && nearly_whole > small && CallTreeOfDataSource::have_at_most(&trees[0], nearly_whole) {
+    if top.bound > 0 && nearly_whole > small && PartialCallTree::have_at_most(&trees[0], nearly_whole) {
         return take_all(trees, demand).or(Some(top));
     }
     Some(top)
 }
 
-fn take_all(trees: &[Vec<CallTreeOfDataSource>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopK> {
+fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopKTree> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| LocalTopK::whole(tree)),
+        [tree] => tree.is_ordered().then(|| LocalTopKTree::whole(tree)),
         _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
     }
 }
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
-fn descend(
-    trees: &[Vec<CallTreeOfDataSource>; 1],
-    demand: &HeaviestNodesRequest,
-    takes_all: bool,
-) -> Option<LocalTopK> {
+fn descend(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest, takes_all: bool) -> Option<LocalTopKTree> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -288,5 +284,5 @@ fn descend(
             return None;
         }
     }
-    Some(LocalTopK::from_merge(&merge, &taken, bound))
+    Some(LocalTopKTree::from_merge(&merge, &taken, bound))
 }

@@ -27,7 +27,7 @@ type SumsByName = Box<[[i64; 2]]>;
 /// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
 /// of its nodes. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct CallTreeOfDataSource {
+pub struct PartialCallTree {
     trie: Arc<CallTrie>,
     /// Whether the call trie may be shared with other trees, and so may contain paths that have no value in this tree.
     is_shared: bool,
@@ -66,7 +66,7 @@ impl Branch {
     }
 }
 
-impl CallTreeOfDataSource {
+impl PartialCallTree {
     /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
     /// up.
     pub fn from_values(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
@@ -216,7 +216,7 @@ impl CallTreeOfDataSource {
 
     /// Lists `(node, self value)` for the nodes that have a self value, in ascending order. If the tree has only a server's heaviest nodes,
     /// each value includes the totals of the node's omitted children.
-    pub fn values(&self) -> impl Iterator<Item = (u32, i64)> + '_ {
+    pub fn node_values(&self) -> impl Iterator<Item = (u32, i64)> + '_ {
         self.nodes_with_values().zip(self.self_values())
     }
 
@@ -226,7 +226,7 @@ impl CallTreeOfDataSource {
         self.leaves.iter()
     }
 
-    /// Like [`values`](Self::values), but yields only the self values, without their node ids.
+    /// Like [`node_values`](Self::node_values), but yields only the self values, without their node ids.
     #[inline]
     pub fn self_values(&self) -> impl Iterator<Item = i64> + '_ {
         self.sums.windows(2).map(|sums| sums[1].wrapping_sub(sums[0]))
@@ -255,7 +255,7 @@ impl CallTreeOfDataSource {
 
     fn fold_functions(&self) -> SumsByName {
         let mut fold = FunctionSumCalculator::new(&self.trie);
-        fold.compute_sums(&Vec::from_iter(self.values()));
+        fold.compute_sums(&Vec::from_iter(self.node_values()));
         (0..self.trie.name_count() as u32).map(|name| fold.self_and_total_of(name)).collect()
     }
 
@@ -374,7 +374,7 @@ impl CallTreeOfDataSource {
         let mut names = vec![None; self.trie.name_count()];
         let mut current = ROOT_NODE;
         let mut above = Vec::new();
-        self.trie.visit(self.values(), |step| match step {
+        self.trie.visit(self.node_values(), |step| match step {
             Step::Enter(name) => {
                 #[cfg(test)]
                 super::tests::count_visit();
@@ -388,7 +388,7 @@ impl CallTreeOfDataSource {
     }
 }
 
-impl From<&Tree> for CallTreeOfDataSource {
+impl From<&Tree> for PartialCallTree {
     fn from(tree: &Tree) -> Self {
         let values = (1..).zip(tree.iter_with_name_ids()).map(|(node, (_, _, value))| (node, value));
         let values = values.filter(|(_, value)| *value != 0).collect();

@@ -38,7 +38,7 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
 
 /// Puts the tree on a call trie that has additional paths, and splits each value into two entries. With `is_sparse`, the trie has all paths
 /// of five names.
-fn on_shared_trie(source: &Tree, is_sparse: bool) -> CallTreeOfDataSource {
+fn on_shared_trie(source: &Tree, is_sparse: bool) -> PartialCallTree {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
@@ -51,14 +51,14 @@ fn on_shared_trie(source: &Tree, is_sparse: bool) -> CallTreeOfDataSource {
     );
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
-    CallTreeOfDataSource::from_values(Arc::new(trie), halves.collect())
+    PartialCallTree::from_values(Arc::new(trie), halves.collect())
 }
 
 /// Puts the tree on a call trie whose name ids are in sort order, as in a block.
-fn on_sorted_names(source: &Tree) -> CallTreeOfDataSource {
+fn on_sorted_names(source: &Tree) -> PartialCallTree {
     let mut names = NAMES;
     names.sort_unstable();
-    let own = CallTreeOfDataSource::from(source);
+    let own = PartialCallTree::from(source);
     let name = |id: u32| names.binary_search(&own.trie().name_text(id)).unwrap() as u32;
     let mut parents = vec![0];
     let mut node_names = vec![0];
@@ -69,26 +69,26 @@ fn on_sorted_names(source: &Tree) -> CallTreeOfDataSource {
         values.push((id, value));
     }
     let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
-    CallTreeOfDataSource::from_values(
+    PartialCallTree::from_values(
         Arc::new(CallTrie::from_preorder(parents, node_names, names.concat(), ends).unwrap()),
         values,
     )
 }
 
-fn top_k_of(source: CallTreeOfDataSource, max_nodes: usize) -> Option<GlobalTopK<1>> {
+fn top_k_of(source: PartialCallTree, max_nodes: usize) -> Option<GlobalTopKTree<1>> {
     let mut tree_set = CallTreeSet::default();
     tree_set.add(source);
-    match GlobalTopK::find([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes)) {
+    match GlobalTopKTree::find([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes)) {
         TopKSearchOutcome::Exact(top_k) => Some(top_k),
         TopKSearchOutcome::NeedsWholeTrees => None,
         TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
     }
 }
 
-fn receive(tree: &CallTreeOfDataSource) -> CallTreeOfDataSource {
+fn receive(tree: &PartialCallTree) -> PartialCallTree {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
     assert_eq!((trie.id(), trie.is_from_other_process()), (tree.trie().id(), true));
-    CallTreeOfDataSource::from_values(Arc::new(trie), tree.values().collect())
+    PartialCallTree::from_values(Arc::new(trie), tree.node_values().collect())
 }
 
 /// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
@@ -111,7 +111,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
         match link {
             Link::InMemory => all.append(tree_set, usize::MAX),
             Link::Detached => {
-                tree_set.trees.iter_mut().for_each(CallTreeOfDataSource::detach);
+                tree_set.trees.iter_mut().for_each(PartialCallTree::detach);
                 all.append(tree_set, usize::MAX);
             }
             Link::Shrunk => {
@@ -122,17 +122,17 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
                 PrunedTreeSet::Top(top) => {
                     sent += top.nodes().len();
                     let checked =
-                        LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.max_total_of_omitted_node())
+                        LocalTopKTree::new(top.names().to_vec(), top.nodes().to_vec(), top.max_total_of_omitted_node())
                             .unwrap();
                     all.add((&checked).into());
                 }
                 PrunedTreeSet::Trees(trees, _) => {
-                    sent += trees.iter().map(CallTreeOfDataSource::len).sum::<usize>();
+                    sent += trees.iter().map(PartialCallTree::len).sum::<usize>();
                     trees.iter().for_each(|tree| all.add(receive(tree)));
                 }
-                PrunedTreeSet::Whole(whole) => all.add_already_merged_tree(whole),
+                PrunedTreeSet::Whole(whole) => all.add_merged_tree(whole),
             },
-            Link::OldRelease => sources.into_iter().for_each(|source| all.add_already_merged_tree(source)),
+            Link::OldRelease => sources.into_iter().for_each(|source| all.add_merged_tree(source)),
         }
     }
     (all, sent)
@@ -144,10 +144,10 @@ fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
     max_nodes: usize,
-) -> (Option<GlobalTopK<SIDES>>, usize) {
+) -> (Option<GlobalTopKTree<SIDES>>, usize) {
     let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
     for round in 0..8 {
-        match GlobalTopK::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
+        match GlobalTopKTree::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
             TopKSearchOutcome::Exact(top_k) => return (Some(top_k), round),
             TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
             TopKSearchOutcome::NeedsWholeTrees => return (None, round),
@@ -192,7 +192,7 @@ proptest! {
     fn a_single_tree_gives_its_flame_graph(stacks in stacks_with_runs(), layout in 0..4_u8, max_nodes in 1..120_usize) {
         let whole = tree(&stacks);
         let source = match layout {
-            0 => CallTreeOfDataSource::from(&whole),
+            0 => PartialCallTree::from(&whole),
             1 => on_sorted_names(&whole),
             _ => on_shared_trie(&whole, layout == 2),
         };
@@ -223,7 +223,7 @@ proptest! {
             BTreeSet::from_iter(path).into_iter().for_each(|name| model.entry(NAMES[*name]).or_default()[1] += value);
         }
         let source = match layout {
-            0 => CallTreeOfDataSource::from(&tree(&stacks)),
+            0 => PartialCallTree::from(&tree(&stacks)),
             1 => on_sorted_names(&tree(&stacks)),
             _ => on_shared_trie(&tree(&stacks), false),
         };
@@ -243,7 +243,7 @@ proptest! {
         for (stacks, links) in parts.iter().chain(&parts) {
             let mut trees = ask(stacks, links, &HeaviestNodesRequest::default()).0;
             let mut found = Tree::new();
-            for (mut node, value) in common.add_trees_and_list_self_values(&trees) {
+            for (mut node, value) in common.add_trees(&trees) {
                 let mut path = Vec::new();
                 while node != 0 {
                     path.push(common.paths().name_of(node));
@@ -260,13 +260,13 @@ proptest! {
 
     #[test]
     fn a_damaged_call_trie_is_refused_or_can_be_walked(stacks in stacks(), at: prop::sample::Index, byte: u8, is_cut: bool) {
-        let mut bytes = CallTreeOfDataSource::from(&tree(&stacks)).trie().encode();
+        let mut bytes = PartialCallTree::from(&tree(&stacks)).trie().encode();
         let at = at.index(bytes.len());
         if is_cut { bytes.truncate(at) } else { bytes[at] = byte }
         if let Ok(trie) = CallTrie::decode(&bytes) {
             let count = trie.node_count() as u32;
             let mut merged = Tree::new();
-            CallTreeOfDataSource::from_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
+            PartialCallTree::from_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
             prop_assert_eq!(merged.total(), i64::from(count) - 1);
         }
     }
@@ -296,7 +296,7 @@ fn sums_that_overflow_need_whole_trees() {
 fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let source = |parents: &[u32], values: Vec<(u32, i64)>| {
         let trie = CallTrie::from_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
-        CallTreeOfDataSource::from_values(Arc::new(trie), values)
+        PartialCallTree::from_values(Arc::new(trie), values)
     };
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
     assert_eq!(top_k_of(run(200_000), 5).map(|top_k| top_k.node_count()), Some(200_000));
@@ -310,7 +310,7 @@ fn the_values_of_a_source_add_up_by_node_in_any_order() {
     let trie = CallTrie::from_preorder(vec![0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
     let mut merged = Tree::new();
-    CallTreeOfDataSource::from_values(Arc::new(trie), values).merge_into(&mut merged);
+    PartialCallTree::from_values(Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
     assert_eq!(merged.folded_stacks(), sums.into());
 }
@@ -349,9 +349,10 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 #[test]
 fn a_malformed_local_top_k_is_refused() {
     let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
-    let check =
-        |child: LocalTopKNode| LocalTopK::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok();
-    assert!(check(node(0, 0, 1, 1)) && LocalTopK::new(Vec::new(), Vec::new(), 0).is_err());
+    let check = |child: LocalTopKNode| {
+        LocalTopKTree::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok()
+    };
+    assert!(check(node(0, 0, 1, 1)) && LocalTopKTree::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -388,11 +389,11 @@ fn a_large_source_gives_the_flame_graph_of_its_tree() {
 #[test]
 fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
-    let fill = |tree: &CallTreeOfDataSource, bytes_max: usize| {
+    let fill = |tree: &PartialCallTree, bytes_max: usize| {
         let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(10));
         (0..3).for_each(|_| tree_set.add_within_memory_limit(tree.clone(), bytes_max));
         assert!(tree_set.bytes <= bytes_max && tree_set.total() == 15);
-        (Vec::from_iter(tree_set.trees.iter().map(CallTreeOfDataSource::len)), tree_set.merged.total())
+        (Vec::from_iter(tree_set.trees.iter().map(PartialCallTree::len)), tree_set.merged.total())
     };
     let detached_bytes = sparse.copy_paths().own_bytes();
     assert_eq!(fill(&sparse, 3 * sparse.own_bytes()), (vec![sparse.len(); 3], 0));
@@ -412,7 +413,7 @@ fn a_few_named_functions_are_found_among_many() {
     let mut wide = Tree::new();
     (0..100).for_each(|name| wide.add(["main", name.to_string().as_str()], name));
     let wanted = FunctionSelector::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
-    let sums = CallTreeOfDataSource::from(&wide).function_sums(&wanted);
+    let sums = PartialCallTree::from(&wide).function_sums(&wanted);
     assert_eq!(Vec::from_iter(sums.iter()), [("7", [7, 7]), ("main", [0, 4950])]);
 }
 
@@ -447,7 +448,7 @@ fn a_call_trie_with_many_names_survives_its_encoding() {
         let mut wide = Tree::new();
         (0..count).for_each(|name| wide.add([name.to_string().as_str()], name + 1));
         let mut received = Tree::new();
-        receive(&CallTreeOfDataSource::from(&wide)).merge_into(&mut received);
+        receive(&PartialCallTree::from(&wide)).merge_into(&mut received);
         assert!(received == wide, "{count} names");
     }
 }
@@ -457,14 +458,13 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes =
-        |tree: &CallTreeOfDataSource, demand: HeaviestNodesRequest, bytes_max: usize, known: CachedCallTries| {
-            let whole = Some(CompleteTreeConditions { bytes_max, known: Arc::new(known) });
-            let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
-            (0..3).for_each(|_| tree_set.add(tree.clone()));
-            let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
-            Some(Vec::from_iter(trees.iter().map(CallTreeOfDataSource::len)))
-        };
+    let sizes = |tree: &PartialCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CachedCallTries| {
+        let whole = Some(CompleteTreeConditions { bytes_max, known: Arc::new(known) });
+        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
+        (0..3).for_each(|_| tree_set.add(tree.clone()));
+        let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
+        Some(Vec::from_iter(trees.iter().map(PartialCallTree::len)))
+    };
     let unknown = CachedCallTries::default;
     for max_nodes in [1, 1000] {
         assert_eq!(

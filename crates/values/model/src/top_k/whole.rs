@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{CallTreeOfDataSource, CallTrie, TrieId};
+use super::{CallTrie, PartialCallTree, TrieId};
 use crate::tree::Tree;
 
 /// A server sends its complete trees only if they have at most this many node values. Otherwise it sends only its heaviest nodes, which can
@@ -97,10 +97,10 @@ impl CompleteTreeConditions {
     /// `wants_all` says that the querier needs every node. Trees that are too large are then merged into one tree, which is returned.
     pub(super) fn choose(
         &self,
-        trees: &[CallTreeOfDataSource],
+        trees: &[PartialCallTree],
         merge_bytes: usize,
         wants_all: bool,
-    ) -> Option<Vec<CallTreeOfDataSource>> {
+    ) -> Option<Vec<PartialCallTree>> {
         let mut bytes = merge_bytes;
         let mut values = 0;
         for tree in trees {
@@ -119,14 +119,14 @@ impl CompleteTreeConditions {
 
     /// Returns a tree in the form in which it is sent. Normally it keeps its shared call trie, which the querier can cache for later
     /// queries. If the tree uses very little of the trie and the querier lacks it, only the used paths are sent.
-    fn prepare(&self, tree: &CallTreeOfDataSource) -> CallTreeOfDataSource {
+    fn prepare(&self, tree: &PartialCallTree) -> PartialCallTree {
         let is_sparse = tree.is_shared() && tree.value_count() * SPARSE_SHARE <= tree.len();
         if is_sparse && !self.known.contains(tree.trie()) { tree.copy_paths() } else { tree.clone() }
     }
 }
 
 /// Merges trees by name. Returns `None` as soon as that needs more than `bytes_max`.
-pub(super) fn merge(trees: &[CallTreeOfDataSource], bytes_max: usize) -> Option<CallTreeOfDataSource> {
+pub(super) fn merge(trees: &[PartialCallTree], bytes_max: usize) -> Option<PartialCallTree> {
     let mut merged = Tree::new();
     for tree in trees {
         tree.merge_into(&mut merged);
@@ -134,5 +134,5 @@ pub(super) fn merge(trees: &[CallTreeOfDataSource], bytes_max: usize) -> Option<
             return None;
         }
     }
-    Some(CallTreeOfDataSource::from(&merged))
+    Some(PartialCallTree::from(&merged))
 }

@@ -18,7 +18,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::deletes::{
-    DeleteProfilesRequestBody, DeleteRequestForHourlySums, DeleteRequestList, DeleteRequestState, DeleteRequestStatus,
+    DeleteProfilesRequestBody, DeleteRequestList, DeleteRequestState, DeleteRequestStatus, HourlySumsDeleteRequest,
 };
 use serde_json::json;
 
@@ -106,7 +106,7 @@ fn kept_profiles(status: &DeleteRequestStatus) -> Option<&str> {
 /// Describes the profiles that a delete could not remove, and suggests a command that deletes them.
 fn explain_kept(status: &DeleteRequestStatus, target: &Target) -> Option<String> {
     let mut text = format!("not everything is deleted. {}", kept_profiles(status)?);
-    if let Some(DeleteRequestForHourlySums { selector, start, end }) =
+    if let Some(HourlySumsDeleteRequest { selector, start, end }) =
         status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
     {
         // Include `--url` and `--tenant` in the suggested delete command, so that running it cannot delete another server's or tenant's

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use flamelake_model::dwz::{DwzSupplementLink, append_dwz_supplement_file, dwz_supplement_file_id};
+use flamelake_model::dwz::{SupplementaryDebugFileLink, append_dwz_supplement_file, dwz_supplement_file_id};
 use object::{Object as _, ObjectSection as _};
 
 use super::{Candidate, Content};
@@ -39,8 +39,8 @@ pub(super) fn find(files: &[PathBuf], is_folder: bool) -> Vec<Candidate> {
 pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = std::fs::read(file)?;
     let elf = object::File::parse(&*bytes).ok();
-    let Some(link) =
-        elf.and_then(|elf| DwzSupplementLink::from_elf_sections(|name| elf.section_by_name(name)?.data().ok()))
+    let Some(link) = elf
+        .and_then(|elf| SupplementaryDebugFileLink::from_elf_sections(|name| elf.section_by_name(name)?.data().ok()))
     else {
         return Ok(bytes);
     };
@@ -59,7 +59,7 @@ pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
 
 /// Lists the paths to search for the supplementary debug file that `file` links to. All parent folders of `file` are included, because the
 /// debug package may be installed or just unpacked somewhere.
-fn list_places(file: &Path, link: &DwzSupplementLink) -> Vec<PathBuf> {
+fn list_places(file: &Path, link: &SupplementaryDebugFileLink) -> Vec<PathBuf> {
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let mut ends = vec![link.path.trim_start_matches('/').to_owned()];
     ends.extend(link.id.split_at_checked(2).map(|(first, rest)| format!(".build-id/{first}/{rest}.debug")));
@@ -67,7 +67,7 @@ fn list_places(file: &Path, link: &DwzSupplementLink) -> Vec<PathBuf> {
     file.ancestors().skip(1).flat_map(|folder| ends.iter().map(move |end| folder.join(end))).collect()
 }
 
-fn read_supplement(place: &Path, link: &DwzSupplementLink) -> Option<Vec<u8>> {
+fn read_supplement(place: &Path, link: &SupplementaryDebugFileLink) -> Option<Vec<u8>> {
     let bytes = place.is_file().then(|| std::fs::read(place))?.ok()?;
     let elf = object::File::parse(&*bytes).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());

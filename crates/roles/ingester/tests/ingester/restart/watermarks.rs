@@ -20,13 +20,7 @@ use crate::restart::process::{Process, logs_by, tenant};
 fn plain_and_slow(operation: StorageOperation, key_part: &str) -> (Bucket, Bucket) {
     let store = Arc::new(InMemory::new());
     let faults = StorageFaults::default();
-    faults.inject_into_requests_for_matching_keys(
-        operation,
-        key_part,
-        0,
-        1,
-        StorageFault::Delay(Duration::from_secs(10)),
-    );
+    faults.inject_for_matching_keys(operation, key_part, 0, 1, StorageFault::Delay(Duration::from_secs(10)));
     let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults));
     let bucket = |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDependencies::default());
     (bucket(store as _), bucket(slow as _))

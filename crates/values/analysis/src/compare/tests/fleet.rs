@@ -5,8 +5,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    Comparison, ComparisonRequestProperties, ComparisonRowScope, ComparisonTable, ProcessCost,
-    ProfileComparisonOptions, ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
+    Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileComparisonOptions,
+    ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch;
@@ -104,11 +104,11 @@ impl SimulatedFleet {
 
 /// Compares two fleets as the querier would.
 pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComparisonOptions) -> Comparison {
-    let subject = ComparisonRequestProperties {
+    let subject = ComparisonContext {
         unit: "nanoseconds".to_owned(),
         has_two_selections: fleets[0].version != fleets[1].version,
         cost: (fleets[0].measure == AggregationMethod::Rate).then_some(watch::MeasuredResource::Cpu),
-        ..ComparisonRequestProperties::default()
+        ..ComparisonContext::default()
     };
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);

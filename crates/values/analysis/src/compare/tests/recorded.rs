@@ -45,11 +45,11 @@ fn observe(side: usize, runs: &[RecordedRun]) -> ProfileSetCosts {
 /// Returns the comparisons for the same work and for the same load.
 fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
     let cost = Some(watch::MeasuredResource::Cpu);
-    let subject = ComparisonRequestProperties {
+    let subject = ComparisonContext {
         unit: "nanoseconds".to_owned(),
         has_two_selections: true,
         cost,
-        ..ComparisonRequestProperties::default()
+        ..ComparisonContext::default()
     };
     let trees = runs.map(|runs| vec![(merge(runs).into(), 1.0)]);
     let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
@@ -68,7 +68,7 @@ fn compare_builds(old: &str, new: &str) -> [Comparison; 2] {
 
 /// Returns the percentage of random choices of six runs per side for which `is_counted` is true.
 fn percent(old: &str, new: &str, is_counted: impl Fn(&[Comparison; 2]) -> bool) -> f64 {
-    let rounds = flamelake_testkit::iteration_count_for_test_mode(60, 400);
+    let rounds = flamelake_testkit::test_iteration_count(60, 400);
     let builds = [old, new].map(read_runs);
     let counted = (0..rounds).filter(|seed| {
         let random = &mut StdRng::seed_from_u64(*seed);

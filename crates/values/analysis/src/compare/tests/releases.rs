@@ -114,7 +114,7 @@ impl SimulatedRelease {
 
     /// Returns the percentage of releases for which `is_reported` is true.
     fn percent(self, kind: &str, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
-        let releases = flamelake_testkit::iteration_count_for_test_mode(40, 200);
+        let releases = flamelake_testkit::test_iteration_count(40, 200);
         let count = (0..releases).filter(|seed| is_reported(&self.compare(*seed))).count();
         println!("{kind}: {count} of {releases}");
         100.0 * count as f64 / releases as f64

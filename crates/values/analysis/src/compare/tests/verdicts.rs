@@ -177,11 +177,8 @@ fn a_run_that_takes_longer_costs_more() {
         processes: vec![ProcessCost::default()],
         ..ProfileSetCosts::default()
     };
-    let subject = ComparisonRequestProperties {
-        unit: "nanoseconds".to_owned(),
-        has_two_selections: true,
-        ..ComparisonRequestProperties::default()
-    };
+    let subject =
+        ComparisonContext { unit: "nanoseconds".to_owned(), has_two_selections: true, ..ComparisonContext::default() };
     let table = ComparisonTable::new(&Default::default(), 1.0);
     let found = compare_profile_sets([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));

@@ -23,7 +23,7 @@ fn total(pushes: &[Push], seconds: i64) -> AggregatedProfileValue {
 #[test]
 fn steps_are_flat_where_the_load_is() {
     for interval in [15, 60, 120] {
-        let series = read(CPU, &drifting(interval, 3600), 3600, &[], Some(15_000)).total_values_by_time_step();
+        let series = read(CPU, &drifting(interval, 3600), 3600, &[], Some(15_000)).total_value_series();
         assert!(series.iter().flatten().count() >= 239, "{interval} s: {series:?}");
         series.into_iter().flatten().for_each(|value| assert_near(value, 0.5, 0.01));
     }
@@ -35,7 +35,7 @@ fn steps_of_the_past_are_the_same_after_a_refresh() {
     pushes.iter_mut().zip(1..).for_each(|(push, at)| push.values[0].1 += at % 7 * 100_000_000);
     let series_at = |now: i64| {
         let known: Vec<Push> = pushes.iter().filter(|push| push.time_ms <= now * 1000).cloned().collect();
-        read(CPU, &known, now, &[], Some(15_000)).total_values_by_time_step()
+        read(CPU, &known, now, &[], Some(15_000)).total_value_series()
     };
     let first = series_at(3000);
     let second = series_at(3037);
@@ -46,7 +46,7 @@ fn steps_of_the_past_are_the_same_after_a_refresh() {
 
 #[test]
 fn a_step_that_is_not_over_counts_for_its_time_so_far() {
-    let series = read(CPU, &drifting(15, 3985), 4000, &[], Some(900_000)).total_values_by_time_step();
+    let series = read(CPU, &drifting(15, 3985), 4000, &[], Some(900_000)).total_value_series();
     assert_eq!(series.len(), 5);
     assert_near(series[4].unwrap(), 0.5, 0.01);
 }
@@ -54,7 +54,7 @@ fn a_step_that_is_not_over_counts_for_its_time_so_far() {
 #[test]
 fn steps_without_profiles_have_no_value() {
     let pushes = [agent("a", 0.5, 15, 15, 0..120), agent("a", 0.5, 15, 15, 480..600)].concat();
-    let series = read(CPU, &pushes, 599, &[], Some(60_000)).total_values_by_time_step();
+    let series = read(CPU, &pushes, 599, &[], Some(60_000)).total_value_series();
     let minutes: Vec<usize> = (0..series.len()).filter(|minute| series[*minute].is_some()).collect();
     assert_eq!(minutes, [0, 1, 8, 9]);
 }
@@ -68,7 +68,7 @@ fn a_single_profile_shows_its_own_rate_at_its_own_time() {
             (&*total.text, total.seconds, total.first_ms),
             ("1.00 cores", 30.0, START_MS + (seconds - 300) * 1000)
         );
-        let steps = readings.timestamps().into_iter().zip(readings.total_values_by_time_step());
+        let steps = readings.timestamps().into_iter().zip(readings.total_value_series());
         let points: Vec<(i64, f64)> = steps.filter_map(|(time_ms, value)| Some((time_ms, value?))).collect();
         assert!(!points.is_empty());
         for (time_ms, value) in points {
@@ -148,7 +148,7 @@ fn types_become_rates_where_they_add_up() {
 #[test]
 fn each_value_holds_until_the_next_one() {
     let pushes = [agent("a", 0.5, 60, 60, 0..1), agent("a", 1.0, 60, 60, 60..61)].concat();
-    let series = read(CPU, &pushes, 119, &[], Some(15_000)).total_values_by_time_step();
+    let series = read(CPU, &pushes, 119, &[], Some(15_000)).total_value_series();
     assert_eq!(series.len(), 8);
     series
         .into_iter()

@@ -7,7 +7,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
-fn read_processes(processes: Vec<ProcessPushTimesAndSums>, seconds: i64) -> AggregatedProfileValues {
+fn read_processes(processes: Vec<PushSummariesOfProcess>, seconds: i64) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let profile_type = ProfileType::parse(CPU).unwrap();
     let steps = TimeSteps::new(range, None);
@@ -18,7 +18,7 @@ fn read_processes(processes: Vec<ProcessPushTimesAndSums>, seconds: i64) -> Aggr
         sample_labels: SampleLabelNames::default(),
     };
     AggregatedProfileValues::new(
-        vec![PushTimesAndSums { processes, ..PushTimesAndSums::new(steps.push_summary_interval_ms()) }],
+        vec![PushSummaries { processes, ..PushSummaries::new(steps.push_summary_interval_ms()) }],
         scope,
     )
 }
@@ -29,7 +29,7 @@ fn one_core(
     duration: i64,
     seconds: impl Iterator<Item = i64>,
     share: Option<f64>,
-) -> ProcessPushTimesAndSums {
+) -> PushSummariesOfProcess {
     let mut summaries: Vec<ConsecutivePushesSummary> =
         seconds.map(|at| ConsecutivePushesSummary::from_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
     merge_adjacent_summaries(&mut summaries, 60_000);
@@ -37,7 +37,7 @@ fn one_core(
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessPushTimesAndSums { labels, summaries, groups: vec![GroupSampleSums { group: vec![annotation], sums }] }
+    PushSummariesOfProcess { labels, summaries, groups: vec![SampleSumsOfLabelGroup { group: vec![annotation], sums }] }
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Resour
 
 pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, ResourceLeak)> {
     let Ok(plan) = LeakCheckPlan::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
-    let sites = |(part, pushes): &(ProfileSelection, u64)| find_leak_sites(&storage.tree(part), *pushes);
+    let sites = |(part, pushes): &(ProfileSelection, u64)| list_leak_candidates(&storage.tree(part), *pushes);
     let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();
     let judge = |function: String| {
         let sum =

@@ -176,7 +176,7 @@ fn a_canary_is_compared_with_its_own_environment_at_the_same_time() {
     }
     let (_, sides) = rollout(&storage, CELLS).compared.unwrap();
     assert_eq!(sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
-    assert!(sides[0].span.intersect_with(sides[1].span).length_ms() * 2 > HOUR_MS, "{sides:?}");
+    assert!(sides[0].span.intersection(sides[1].span).length_ms() * 2 > HOUR_MS, "{sides:?}");
 }
 
 #[test]

@@ -45,7 +45,7 @@ fn count_work(fleet: Fleet) -> usize {
     let mut whole = Tree::new();
     for (service, day) in (0..fleet.services).flat_map(|service| (0..fleet.days).map(move |day| (service, day))) {
         let tree = partition(service, day, fleet.stacks);
-        members[day % MEMBERS].push(CallTreeOfDataSource::from(&tree));
+        members[day % MEMBERS].push(PartialCallTree::from(&tree));
         whole.merge(&tree);
     }
     let offer = Some(CompleteTreeConditions { bytes_max: fleet.offer_bytes, ..CompleteTreeConditions::default() });
@@ -58,14 +58,14 @@ fn count_work(fleet: Fleet) -> usize {
             let mut own = CallTreeSet::new(HeaviestNodesRequest { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
             let received = match own.prune_to_requested_nodes() {
-                PrunedTreeSet::Top(top) => vec![CallTreeOfDataSource::from(&top)],
+                PrunedTreeSet::Top(top) => vec![PartialCallTree::from(&top)],
                 PrunedTreeSet::Trees(trees, _) => trees,
                 PrunedTreeSet::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
-            sent += received.iter().map(CallTreeOfDataSource::len).sum::<usize>();
+            sent += received.iter().map(PartialCallTree::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));
         }
-        match GlobalTopK::find([all], MAX_NODES, &demand) {
+        match GlobalTopKTree::find([all], MAX_NODES, &demand) {
             TopKSearchOutcome::Exact(top_k) => {
                 assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(MAX_NODES))), "{fleet:?}");
                 return VISITS.get() + sent;

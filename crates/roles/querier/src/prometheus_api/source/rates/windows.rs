@@ -293,7 +293,7 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 mod tests {
     use flamelake_analysis::reading::{self, AggregatedProfileValues, ProfileAggregationParams};
     use flamelake_model::coverage::{
-        ConsecutivePushesSummary, GroupSampleSums, ProcessPushTimesAndSums, PushTimesAndSums,
+        ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, SampleSumsOfLabelGroup,
     };
     use flamelake_model::process::SampleLabelNames;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
@@ -304,20 +304,20 @@ mod tests {
     const LATER: i64 = 100_000;
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
-    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessPushTimesAndSums {
+    fn process(start: i64, end: i64, interval: i64, duration: i64) -> PushSummariesOfProcess {
         let summaries = (start..end)
             .step_by(interval as usize)
             .map(|at| ConsecutivePushesSummary::from_push(at * 1000, duration * 1_000_000_000));
         let summaries: Vec<ConsecutivePushesSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
-        ProcessPushTimesAndSums {
+        PushSummariesOfProcess {
             labels: Labels::default(),
             summaries,
-            groups: vec![GroupSampleSums { group: Vec::new(), sums }],
+            groups: vec![SampleSumsOfLabelGroup { group: Vec::new(), sums }],
         }
     }
 
-    fn read_coverage(processes: &[ProcessPushTimesAndSums]) -> AggregatedProfileValues {
+    fn read_coverage(processes: &[PushSummariesOfProcess]) -> AggregatedProfileValues {
         let scope = ProfileAggregationParams {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: reading::TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
@@ -325,14 +325,14 @@ mod tests {
             sample_labels: SampleLabelNames::default(),
         };
         AggregatedProfileValues::new(
-            vec![PushTimesAndSums { processes: processes.to_vec(), ..PushTimesAndSums::new(1) }],
+            vec![PushSummaries { processes: processes.to_vec(), ..PushSummaries::new(1) }],
             scope,
         )
     }
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
     fn rates(
-        processes: &[ProcessPushTimesAndSums],
+        processes: &[PushSummariesOfProcess],
         ends: EvaluationTimes,
         window: i64,
         now: i64,
@@ -351,7 +351,7 @@ mod tests {
         amounts.into_iter().map(|(_, amount)| amount / (window * 1000) as f64).collect()
     }
 
-    fn rate(processes: &[ProcessPushTimesAndSums], end: i64, window: i64, now: i64) -> Option<f64> {
+    fn rate(processes: &[PushSummariesOfProcess], end: i64, window: i64, now: i64) -> Option<f64> {
         rates(processes, EvaluationTimes::single(end * 1000), window, now, 1).first().copied()
     }
 
