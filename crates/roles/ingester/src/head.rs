@@ -328,7 +328,7 @@ impl TenantHead {
         open.chain(flushing).filter_map(|generation| generation.first_seq).min()
     }
 
-    /// Returns the first segment of `log` that holds unflushed rows of this tenant. Returns `None` if there is none, or if the tenant's
+    /// Returns the first segment of `log` that holds unflushed rows of this tenant. Returns `None` if no segment does, or if the tenant's
     /// flush must not be postponed, which is so in these cases:
     ///
     /// - The tenant has no catalog yet. Queriers and compactors only discover a tenant when its first block is written.

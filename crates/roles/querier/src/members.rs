@@ -70,7 +70,7 @@ impl AllIngesters {
     }
 }
 
-/// Builds an empty result to stand in for data that could not be read. `note` tells the user which data is missing.
+/// Builds an empty result in place of data that could not be read. `note` tells the user which data is missing.
 pub(crate) fn excluded_answer(query: &PartialQuery, note: String) -> PartialResultWithStats {
     let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
     PartialResultWithStats { result: PartialResult::empty(query), stats }

@@ -108,7 +108,7 @@ impl AdminService {
             may_manage(own, tenants) && tenant.is_none_or(acts_for)
         };
         let with_use = |details: AccessTokenDetails, sha256: &str, author: TokenCreatorKind| {
-            // Flamelake up to 0.3.0 recorded a token's last use under the token's name. Customers' tokens can share a name, so such a
+            // Releases up to 0.3.0 recorded the last use of each token under its name. Customers' tokens can share a name, so such a
             // record could belong to another tenant. Use it only if the caller is an operator and the token was not created by a customer.
             let sees_names = own.0.is_none() && author != TokenCreatorKind::Customer;
             let by_name = uses.get(&details.name).filter(|_| sees_names);

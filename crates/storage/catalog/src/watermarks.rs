@@ -21,7 +21,7 @@ impl CatalogStore {
     /// because the rows that were flushed from the log have all expired.
     ///
     /// `retention_cutoff_ms` is the Unix time in milliseconds before which rows have expired. If a delete request has emptied one of the
-    /// log's blocks since then, the record stays, so that a replay cannot bring back deleted rows.
+    /// log's blocks after that time, the record stays, so that a replay cannot bring back deleted rows.
     pub async fn forget_departed_ingesters(
         &self,
         tenant: &TenantId,

@@ -72,7 +72,7 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that were removed since usage was last counted, or an empty list if no new profiles have arrived since then. The
+    /// Returns the blocks that were removed since usage was last counted, or an empty list if no new profiles arrived in that time. The
     /// caller counts these blocks to separate additions from removals. Without them, 10 removed and 3 new profiles would look like 7
     /// removed ones.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {

@@ -98,8 +98,8 @@ impl DayUsage {
                 service.removed_profiles += service.stored_profiles - now;
                 service.stored_profiles = now;
             }
-            // Of any increase since usage was last counted, record only the profiles that an earlier restore was expected to add. The rest
-            // were pushed, and are recorded when the day is next counted.
+            // The count may have grown since it was last recorded. Record only the profiles that an earlier restore was expected to add. The
+            // rest were pushed, and are recorded when the day is next counted.
             service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
             // Any profiles that are still expected now belong to an earlier restore that was interrupted. Reset their number, because that
             // restore will not add them.

@@ -129,8 +129,8 @@ pub(super) struct ServiceUsage {
 }
 
 impl ServiceUsage {
-    /// Of `gained` newly counted profiles, marks as many as restored from a backup as a restore is still expected to add. For example, if
-    /// 10 profiles are new and 7 are expected, 7 are marked. Returns the number that was marked.
+    /// Marks up to `gained` newly counted profiles as restored from a backup, but no more than a restore is still expected to add. For
+    /// example, if 10 profiles are new and 7 are expected, 7 are marked. Returns the number that was marked.
     pub(super) fn note_restored(&mut self, gained: u64) -> u64 {
         let arrived = self.restoring_profiles.min(gained);
         self.restoring_profiles -= arrived;

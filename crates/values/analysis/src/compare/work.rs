@@ -179,7 +179,7 @@ impl ControlReader<'_> {
         let table = self.table;
         let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
         // Decide whether the variance of the total cost must be added to the t-tests. If the traffic is unknown, each time slice's total
-        // cost stands in for it. The t-tests then see only each function's share of that total, and miss the noise of the total itself. So
+        // cost is used instead. The t-tests then see only each function's share of that total, and miss the noise of the total itself. So
         // compute that noise here, from the total of each slice relative to the mean. If the load is known to be the same, the t-tests
         // already include it.
         let relative_totals = |side: usize| {

@@ -2,7 +2,7 @@
 //!
 //! A function's name alone is weak evidence. A little-known library looks like own code, and names from Node.js and Python do not include
 //! the file. Queries have a more reliable stack filter, `own`, which also uses files, binaries and the tenant's corrections. So users of
-//! this module first query for the functions that pass that filter. Only if there are none is own code guessed from names.
+//! this module first query for the functions that pass that filter. Own code is guessed from names only if no function passes.
 
 use std::sync::OnceLock;
 
