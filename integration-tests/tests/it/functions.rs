@@ -85,7 +85,7 @@ async fn costliest_functions_over_time_from_head_and_blocks() -> anyhow::Result<
     ensure!(other["functions"] == json!([]), "another tenant's functions: {other}");
     for (wrong, message) in [
         ("&limit=0", "limit must be a number from 1 to 500"),
-        ("&by=cost", "by must be self or total"),
+        ("&by=cost", "`by` must be `self`"),
         ("&regex=%28", "missing closing )"),
         ("&function=a&regex=b", "not both"),
         ("&step=soon", "is not a duration"),

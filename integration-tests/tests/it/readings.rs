@@ -178,7 +178,7 @@ async fn tables_are_exact_whatever_the_limit_on_nodes() -> anyhow::Result<()> {
     let posted: Value = serde_json::from_slice(&body)?;
     ensure!(status == 200 && lines(&posted["callees"], &fields) == ["0 total 0 10539", "1 main 0 10539"], "{posted}");
     for (wrong, message) in [
-        ("include=colours", "include has an unknown variant `colours`, expected one of `series`"),
+        ("include=colours", "does not exist: unknown variant `colours`, expected one of `series`"),
         ("include=callers", "give function= once"),
         ("depth=-1", "depth must be a whole number"),
         ("limit=100001", "from 1 to 100000"),

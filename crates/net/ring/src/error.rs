@@ -56,7 +56,7 @@ pub enum RingError {
     Refused(String),
     /// The transaction kept conflicting with concurrent changes by other members.
     #[error(
-        "ring: the update of the cluster's member list conflicted with concurrent changes by other members; try again"
+        "ring: cannot update the cluster's member list, because other servers kept changing it at the same time. Wait a moment and try again"
     )]
     Contended,
     /// The configuration is invalid.

@@ -23,7 +23,7 @@ impl Codec {
         match self {
             Self::Proto => metered::decode_within_memory_limit(body, &memory).map_err(|error| match error.code {
                 ErrorCode::InvalidArgument => StatusError::invalid_argument(format!(
-                    "cannot unmarshal message: the request is not valid protobuf for this method: {}",
+                    "cannot unmarshal message: the request body is not the protobuf message that this API method expects ({}). Check the message type and the Content-Type header",
                     error.message
                 )),
                 _ => error,
@@ -77,7 +77,7 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemoryAccount) 
     // Some editors and shells put a byte order mark before UTF-8 text.
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     if body.is_empty() {
-        return Err(StatusError::invalid_argument("zero-length payload is not a valid JSON object"));
+        return Err(StatusError::invalid_argument("zero-length payload is not a valid JSON object: the request body is empty. To send a request without fields, use the body {}"));
     }
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(StatusError::invalid_argument("payload is not a JSON object"));
@@ -87,7 +87,7 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemoryAccount) 
         metered::reserve_memory_for_json(body, memory, TREE_VALUE_BYTES)?;
         decode_lenient(body).ok_or_else(|| {
             StatusError::invalid_argument(format!(
-                "cannot unmarshal message: the request is not valid JSON for this method: {error}"
+                "cannot unmarshal message: the request body is not the JSON that this API method expects ({error}). Check the JSON syntax, and the names and types of the fields"
             ))
         })
     })

@@ -19,9 +19,9 @@ const STEPS_PER_CHARGE: usize = 1024;
 /// second of work.
 const STEPS_MAX: usize = 8 << 20;
 
-fn too_many(what: &str) -> StatusError {
+fn too_many(fields_or_values: &str) -> StatusError {
     StatusError::resource_exhausted(format!(
-        "the request message has more than {STEPS_MAX} {what}, which is the most that the server decodes: split it into smaller requests"
+        "the request is too large for the server to decode, because it has more than {STEPS_MAX} {fields_or_values}. Split it into smaller requests"
     ))
 }
 

@@ -123,7 +123,7 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
             "the request has already timed out: connect-timeout-ms must be greater than 0",
         )),
         None => Err(StatusError::invalid_argument(format!(
-            "connect-timeout-ms must be a whole number of at most {TIMEOUT_CHARS_MAX} characters: got {text:?}"
+            "the HTTP header `connect-timeout-ms` has the invalid value {text:?}. Set it to the timeout in milliseconds, as a whole number of at most {TIMEOUT_CHARS_MAX} digits, or leave it out"
         ))),
     }
 }

@@ -48,7 +48,7 @@ pub enum MergeError {
     /// The source blocks belong to different shards (subsets of the tenant's services), or only some of them hold hourly sums, so one block
     /// cannot represent them.
     #[error(
-        "cannot merge the blocks: they cover different subsets of services (shards), or only some of them hold hourly sums"
+        "cannot merge the blocks, because they hold different subsets of services (shards), or some hold hourly sums and others individual profiles. The compactor leaves them unmerged. It should not plan such a merge, so please report this"
     )]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.

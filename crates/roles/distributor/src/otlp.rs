@@ -37,8 +37,11 @@ pub(crate) fn decode_batch(
 
 /// Refuses unsupported versions and malformed version headers before the body is decoded.
 pub(crate) fn check_version(headers: &HeaderMap) -> Result<(), StatusError> {
-    let refused =
-        |what: String| StatusError::invalid_argument(format!("the header OTLP-Profiles-Development-Version {what}"));
+    let refused = |problem_and_advice: String| {
+        StatusError::invalid_argument(format!(
+            "the OTLP request was refused because of its header OTLP-Profiles-Development-Version. The header {problem_and_advice}"
+        ))
+    };
     let mut values = headers.get_all(HEADER).iter();
     let Some(value) = values.next() else { return Ok(()) };
     if values.next().is_some() {

@@ -29,7 +29,7 @@ pub enum IngesterError {
     /// - This ingester has dropped rows from memory that are only in the blocks of a newer version.
     /// - The version is older than the first one that this ingester loaded for the tenant.
     #[error(
-        "catalog version {version} of tenant {tenant} is too old for this ingester: the query must be retried with a newer catalog version"
+        "the query used an outdated list of the blocks of tenant {tenant} (catalog version {version}), so its result could be incomplete. Run the query again"
     )]
     StaleCatalog {
         /// The tenant of the query.
@@ -47,7 +47,7 @@ pub enum IngesterError {
     },
     /// This ingester writes its log to a disk, so it cannot read the logs of other ingesters.
     #[error(
-        "this ingester cannot read the write-ahead log of ingester {ingester}, because it is configured to keep logs on a local disk"
+        "cannot answer the query in place of ingester {ingester}: write-ahead logs are kept on local disks, which other ingesters cannot read. Query again when ingester {ingester} is reachable"
     )]
     LogUnreachable {
         /// The ingester that wrote the log.
@@ -57,7 +57,7 @@ pub enum IngesterError {
     #[error("the ingester is shutting down: push to another ingester, or retry after the restart")]
     ShuttingDown,
     /// An encoded profile (a frame) could not be decoded.
-    #[error("cannot decode a profile frame (a profile in the internal encoding) of tenant {tenant}")]
+    #[error("the ingester cannot decode a profile of tenant {tenant} from Flamelake's internal format")]
     Frame {
         /// The tenant that sent the frame.
         tenant: TenantId,

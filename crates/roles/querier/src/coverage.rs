@@ -110,7 +110,7 @@ impl Querier {
             sample_labels.merge(new_labels);
         }
         Err(StatusError::invalid_argument(
-            "the selector filters on too many sample labels (labels that vary within one profile): use fewer matchers",
+            "cannot run the query, because its label selector filters on too many sample labels (labels whose value varies within one profile). Remove some of the conditions on these labels from the selector",
         ))
     }
 }

@@ -26,7 +26,7 @@ pub enum QuerierError {
     },
     /// The tenant's blocks or the set of ingesters changed during every attempt of the query.
     #[error(
-        "the blocks or ingesters of tenant {tenant} changed {attempts} times while the query was running: try again (last cause: {last})"
+        "the query failed after {attempts} attempts, because the stored blocks or the ingesters of tenant {tenant} changed during each attempt. Wait a moment and try again (last cause: {last})"
     )]
     TooManyReplans {
         /// The tenant that was queried.

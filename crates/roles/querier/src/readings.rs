@@ -64,7 +64,7 @@ impl ReadingsInput {
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
             FunctionsInput::All if !needs_one => Ok(None),
             _ => Err(StatusError::invalid_argument(
-                "lines, callers and callees can be listed for only one function: give function= once in the request",
+                "the parameter `include` asks for `lines`, `callers` or `callees`, which describe a single function, but the request does not name exactly one: give function= once, for example function=main.main",
             )),
         }
     }

@@ -90,7 +90,7 @@ impl<'a> BackupRequest<'a> {
             if self.backup.kind().await? == PlaceKind::Storage {
                 ensure!(
                     !self.backup.has_had_server().await? && self.backup.catalog.tenants().await?.is_empty(),
-                    "the backup location holds the data of a server, or a file-by-file copy of it: choose an empty folder, bucket or prefix"
+                    "cannot back up to this location: it already holds the data of a server (or a copy of such data), which a backup could delete. Point the --backup.* flags to an empty folder, bucket or prefix"
                 );
                 self.backup.mark_as_backup().await?;
             }
@@ -253,7 +253,7 @@ impl Run<'_> {
                     Ok(())
                 }
                 None => Err(anyhow!(
-                    "the storage to back up has no tenant {tenant}: check the name and the flags --storage.…"
+                    "cannot back up tenant {tenant}, because the storage has no tenant of that name. Check the name, and that the --storage.* flags point to your servers' storage"
                 )),
             };
             if let Err(error) = settled {

@@ -202,7 +202,7 @@ impl Provider {
             self.fetch_json(self.http.get(format!("{issuer}/.well-known/openid-configuration"))).await?;
         ensure!(
             metadata.issuer.trim_end_matches('/') == issuer,
-            "the provider reports the issuer {}, but auth.oidc.issuer-url is {issuer}: they must be the same",
+            "the OpenID Connect sign-on provider reports its issuer URL as {}, but auth.oidc.issuer-url is {issuer}. The two must match: check the reported URL, and set auth.oidc.issuer-url to it",
             metadata.issuer
         );
         let keys = self.fetch_json(self.http.get(&metadata.jwks_uri)).await?;

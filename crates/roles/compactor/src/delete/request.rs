@@ -30,7 +30,7 @@ impl DeleteRequest {
         }
         if selector.trim().is_empty() {
             return Err(StatusError::invalid_argument(
-                "the selector is empty: name the profiles to delete, or use the selector {} to delete all profiles",
+                "the label selector of the delete request is empty. Select the profiles to delete, for example with {service_name=\"checkout\"}, or use {} to match profiles with any labels",
             ));
         }
         let start = start.unwrap_or(TimestampMs(i64::MIN));

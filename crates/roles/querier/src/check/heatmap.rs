@@ -66,7 +66,7 @@ fn dot_kind(number: i32) -> Result<HeatmapDotKind, StatusError> {
             "query_type is required: individual (a heatmap of single profiles) or span (a heatmap of spans)",
         )),
         other => Err(StatusError::invalid_argument(format!(
-            "unknown heatmap query type {other}: set query_type to individual or span"
+            "unknown heatmap query type {other}: set `query_type` to `HEATMAP_QUERY_TYPE_INDIVIDUAL` (a heatmap of single profiles) or `HEATMAP_QUERY_TYPE_SPAN` (a heatmap of spans)"
         ))),
     }
 }
@@ -76,13 +76,13 @@ fn wants_exemplars(number: i32, kind: HeatmapDotKind) -> Result<bool, StatusErro
         (0 | 1, _) => Ok(false),
         (2, HeatmapDotKind::Profile) | (3, HeatmapDotKind::Span) => Ok(true),
         (2, HeatmapDotKind::Span) => Err(StatusError::invalid_argument(
-            "individual exemplars are only available for individual heatmaps: set exemplar_type and query_type both to individual, or both to span",
+            "individual exemplars are only available in a heatmap of single profiles. Set `exemplar_type` to `EXEMPLAR_TYPE_SPAN`, or set `query_type` to `HEATMAP_QUERY_TYPE_INDIVIDUAL`",
         )),
         (3, HeatmapDotKind::Profile) => Err(StatusError::invalid_argument(
-            "span exemplars are only available for span heatmaps: set exemplar_type and query_type both to span, or both to individual",
+            "span exemplars are only available in a heatmap of spans. Set `exemplar_type` to `EXEMPLAR_TYPE_INDIVIDUAL`, or set `query_type` to `HEATMAP_QUERY_TYPE_SPAN`",
         )),
         (other, _) => Err(StatusError::invalid_argument(format!(
-            "unknown exemplar type {other}: set exemplar_type to none, individual or span"
+            "unknown exemplar type {other}: set `exemplar_type` to `EXEMPLAR_TYPE_NONE`, `EXEMPLAR_TYPE_INDIVIDUAL` or `EXEMPLAR_TYPE_SPAN`"
         ))),
     }
 }

@@ -43,7 +43,7 @@ pub(super) async fn list(
     let with_shares = matches!(&*params.shares, "1" | "true");
     if with_shares && profile_type.is_none() {
         return Err(StatusError::invalid_argument(
-            "the parameter `shares` requires a profile type: set query=TYPE_ID{SELECTOR}",
+            "the parameter `shares` requires a profile type, but the parameter `query` does not name one. Start `query` with a profile type ID, for example query=process_cpu:cpu:nanoseconds:cpu:nanoseconds{}",
         )
         .into());
     }

@@ -124,7 +124,7 @@ pub(super) fn by(text: &str) -> Result<SelfOrTotal, StatusError> {
         return Ok(SelfOrTotal::default());
     }
     SelfOrTotal::parse(text)
-        .ok_or_else(|| StatusError::invalid_argument(format!("the parameter by must be self or total, not {text:?}")))
+        .ok_or_else(|| StatusError::invalid_argument(format!("the parameter `by` must be `self` (a function's own cost) or `total` (including the functions that it calls), not {text:?}")))
 }
 
 /// Parses the parameter `limit`, which must be between 1 and `max`.
@@ -156,7 +156,7 @@ mod tests {
         let steps = ["", "5", "0.5", "1m", "x"].map(|text| step(text, from, until).ok());
         assert_eq!(steps, [Some(20.0), Some(5.0), Some(0.5), Some(60.0), None]);
         assert_eq!([by(""), by("total")].map(Result::unwrap), [SelfOrTotal::Own, SelfOrTotal::Total]);
-        assert!(by("x").unwrap_err().message.contains("self or total"));
+        assert!(by("x").unwrap_err().message.contains("`by` must be `self`"));
         assert_eq!(
             ["", "7", "500", "501", "0", "-1"].map(|text| limit(text, 10, 500).ok()),
             [Some(10), Some(7), Some(500), None, None, None]

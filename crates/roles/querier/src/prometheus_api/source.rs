@@ -228,7 +228,7 @@ impl<'a> ProfileSource<'a> {
         names.dedup();
         if names.len() > LABELS_MAX {
             return Err(StatusError::resource_exhausted(format!(
-                "the selected series exceed the limit of {LABELS_MAX} different label names: add matchers, or aggregate with sum by (…)"
+                "the series that the query selects have more than {LABELS_MAX} different label names, which is the limit. Select fewer series, or keep only the labels that you need, for example with `sum by (service_name)`"
             )));
         }
         Ok(names)

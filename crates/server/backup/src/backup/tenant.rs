@@ -44,7 +44,7 @@ impl Run<'_> {
     pub(super) async fn copy_tenant(&self, tenant: &TenantId) -> anyhow::Result<Part> {
         ensure!(
             !self.request.backup.catalog.has_commits(tenant).await?,
-            "cannot update this backup, because a server has used it as its storage and has written to it: back up to another place"
+            "cannot update this backup, because a server was started with the backup location as its storage and has written data there. Start a new backup: point the --backup.* flags to an empty folder, bucket or prefix"
         );
         if self.directory.tenant_settings(tenant).has_unfinished_restore() {
             self.request
@@ -238,7 +238,7 @@ impl Run<'_> {
             let is_intact = !missing.contains(&block) && copies.find_block(tenant, block).await?.is_some();
             ensure!(
                 is_intact,
-                "block {block} is damaged in the backup: restore the tenant's other blocks, or drop the tenant from the backup with --replace"
+                "block {block} is damaged in the backup and cannot be copied again, because the storage no longer has this tenant. If you need the tenant, restore its intact blocks. Otherwise rerun with --replace to remove it from the backup"
             );
         }
         for document in index.documents() {
