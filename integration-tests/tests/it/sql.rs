@@ -144,7 +144,7 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
     server.launch().await?;
     let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let (ok, _, said) = flamelake(&python, &["sql", "SELECT 1", &dir])?;
-    ensure!(!ok && said.contains("has no live block"), "{said}");
+    ensure!(!ok && said.contains("has no stored profiles"), "{said}");
     for round in 0..3 {
         push_round(&server, round).await?;
     }
@@ -164,7 +164,7 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
         "{script}"
     );
     let (ok, _, said) = flamelake(&python, &["sql", "SELECT 1", "--until", "now-1d", &dir])?;
-    ensure!(!ok && said.contains("no live block in this range"), "{said}");
+    ensure!(!ok && said.contains("no stored profiles in this range"), "{said}");
     let (ok, _, said) = flamelake(&python, &["sql", "SELECT 1", "--tenant", "nobody", &dir])?;
     ensure!(!ok && said.contains("tenant nobody"), "{said}");
 
@@ -212,7 +212,7 @@ async fn what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements() -> any
     let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let count = ["sql", "SELECT count(*) AS n FROM profiles", "--output=csv", &dir];
     let (ok, _, said) = flamelake(&python, &count)?;
-    ensure!(!ok && said.contains("no live block") && said.contains("--url"), "{said}");
+    ensure!(!ok && said.contains("no stored profiles") && said.contains("--url"), "{said}");
     let url = server.url();
     let (ok, csv, said) = flamelake(&python, &[&count[..], &["--url", &url]].concat())?;
     ensure!(ok && csv == "n\r\n1\r\n", "{csv} {said}");

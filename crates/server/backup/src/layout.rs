@@ -41,7 +41,8 @@ impl DataLocation {
             Some(state) => {
                 ensure!(
                     state.version > 0,
-                    "cannot read the tenant from the backup, because the tenant's first backup has not been completed"
+                    "the backup has no complete copy of this tenant, because the first backup of the tenant did not finish. \
+                     Use another backup, or run `flamelake admin backup` again if the original storage still exists"
                 );
                 (state, self.list_deletes(tenant).await?)
             }

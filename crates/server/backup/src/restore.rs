@@ -102,7 +102,8 @@ impl<'a> RestoreRequest<'a> {
         Box::pin(async move {
             ensure!(
                 self.storage.kind().await? == PlaceKind::Storage,
-                "cannot restore, because the storage to restore into is a backup: check that the --storage.… flags name the target, and the --backup.… flags name the backup"
+                "cannot restore, because the destination is a backup. Check that you have not swapped the flags: \
+                 --storage.* is where to restore to, and --backup.* is where to restore from"
             );
             // A plain copy of a storage needs no lease, because no backup run removes objects from it.
             if self.backup.kind().await? == PlaceKind::Storage {
@@ -160,7 +161,8 @@ impl<'a> RestoreRequest<'a> {
     fn check_manifests(&self, history: &History<'_>) -> anyhow::Result<()> {
         ensure!(
             !history.manifests.is_empty(),
-            "the backup has no readable snapshot: its first run has not been completed, or it is damaged"
+            "cannot restore, because the backup has no readable snapshot. Either the first backup run has not finished, or the backup is damaged. \
+             If a backup is running, wait for it to finish; otherwise use another backup"
         );
         for key in &history.damaged {
             self.report.note(format!("the manifest {key} is damaged"));
@@ -198,7 +200,8 @@ impl Run<'_> {
         );
         ensure!(
             self.backup_logs.damage.is_empty(),
-            "the profiles in damaged segments of the write-ahead logs are not restored"
+            "the restore is incomplete: the backup contains damaged write-ahead log files, and the profiles in them were not restored. \
+             The lines marked FAILED name these logs. To get the missing profiles, restore from an undamaged backup"
         );
         let mut sum = RestoredProfileCounts::default();
         outcomes.iter().filter_map(|outcome| outcome.restored).for_each(|restored| sum.add(restored));

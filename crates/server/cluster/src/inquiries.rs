@@ -100,7 +100,7 @@ impl InquiryService for RingBroadcaster {
         let answer = async {
             self.answer(topic, &json)
                 .await
-                .ok_or_else(|| StatusError::unimplemented("this cluster member does not support this kind of internal request: it has other roles, or runs an older release"))?
+                .ok_or_else(|| StatusError::unimplemented("this cluster member cannot answer an internal request from another member, because it lacks the required role or runs an older release. Check its `target` setting, and that all members run the same release"))?
         };
         Ok(Response::new(v1::AskResponse { json: peer::with_deadline(timeout, answer).await?.into() }))
     }

@@ -155,7 +155,7 @@ fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow:
         let example = if size.0 < 1 << 16 { size.0 } else { 512 };
         let advice = format!("a size without a unit is in bytes, so write for example {example}MiB");
         match SIZES_MIN.iter().find(|(bounded, _)| *bounded == key) {
-            Some((_, min)) if size < *min => bail!("{found}, and must be at least {min}: {advice}"),
+            Some((_, min)) if size < *min => bail!("size too small: {found}, and must be at least {min}; {advice}"),
             _ if size.0 <= 1 << 10 => warnings.push(format!("{found}: {advice}")),
             _ => {}
         }
@@ -179,7 +179,8 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
     for key in ["storage.prefix", "storage.filesystem.dir"] {
         if let Some((written, number)) = values.value_as_written_and_as_yaml_number(key) {
             bail!(
-                "{key} is {written} in {}, which YAML reads as {number}: put the name that you mean in quotes",
+                "{key} is {written} in {}, which YAML reads as the number {number}, so the folder name is ambiguous. \
+                 Put the name in quotes: \"{written}\", or \"{number}\" if an earlier release already stored your data under that name",
                 values.describe_key_origin(key)
             );
         }

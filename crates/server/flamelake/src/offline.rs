@@ -224,7 +224,8 @@ impl Offline {
         print_to_stdout(&format!("{} blocks read, {faulty} with faults\n", blocks.len()))?;
         if faulty > 0 {
             bail!(
-                "{faulty} blocks are damaged: queries skip what they cannot read, and report it. Restore the files from a backup"
+                "{faulty} blocks are damaged or could not be read; their ids are listed above. Queries skip unreadable data and report that it is missing. \
+                 Restore the damaged blocks' folders in tenants/{tenant}/blocks from a backup"
             );
         }
         Ok(())
@@ -278,15 +279,18 @@ impl Offline {
         print_to_stdout(&format!("{text}version {}, {summary}\n", state.version))?;
         ensure!(
             damage.is_empty(),
-            "the catalog is damaged: let a server repair it automatically, or run `flamelake admin catalog rebuild {tenant}`"
+            "the catalog is damaged: some files of tenant {tenant}'s list of blocks cannot be used (listed above). \
+             A running server repairs the catalog automatically. To repair it now, run `flamelake admin catalog rebuild {tenant}`"
         );
         ensure!(
             missing == 0,
-            "{missing} live blocks are missing: the catalog lists them, but each has a missing or truncated file. Restore tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
+            "{missing} blocks in the tenant's catalog have missing or truncated files; their ids are listed above. \
+             Restore their folders in tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
         );
         ensure!(
             kept.is_empty(),
-            "{} blocks are kept in the bucket but are not in the catalog, so queries do not read them: see docs/runbooks/compactor.md#flamelakeblockskept",
+            "queries do not read {} blocks that are in the bucket but not in the tenant's catalog. Flamelake cannot safely add or delete them, \
+             for the reasons listed above. For the fix for each reason, see docs/runbooks/compactor.md#flamelakeblockskept",
             kept.len()
         );
         Ok(())

@@ -109,7 +109,8 @@ impl Takeover {
 pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow::Result<Vec<PathBuf>> {
     let (number, previous) = ServerRecord::newest(bucket).await?;
     if previous.disks.is_empty() {
-        bail!("no server has left a write-ahead log on a separate disk, so there is nothing to abandon");
+        bail!("there is nothing to abandon: this storage has no record of a write-ahead log left on a separate disk. \
+         If a server told you to run this command, use the same --storage.* flags as that server");
     }
     Ownership::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
     Ok(previous.disks.into_iter().map(|disk| disk.folder).collect())
@@ -128,8 +129,8 @@ fn is_same(folder: &Path, canonical: &Path) -> bool {
 fn explain_lock(error: JournalError) -> anyhow::Error {
     match error {
         JournalError::Locked { path } => anyhow::anyhow!(
-            "{} is in use by another process, so another server runs on this storage or log: stop it first, give this one its own \
-             storage.filesystem.dir and log.url, or form a cluster with ring.etcd.endpoints",
+            "cannot start: {} is in use by another process, so another server runs on the same storage or write-ahead log. Stop the other server, \
+             give the new server its own `storage.filesystem.dir` and `log.url`, or run both as a cluster with `ring.etcd.endpoints`",
             path.display()
         ),
         error => error.into(),

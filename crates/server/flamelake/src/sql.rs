@@ -56,8 +56,8 @@ impl Sql {
             state.blocks.values().map(AsRef::as_ref).filter(|block| overlaps(block, from_ms, until_ms)).collect();
         ensure!(
             !live.is_empty(),
-            "tenant {tenant} has no live block{}, so there is no stored data to query. If its profiles are recent, add --url, which makes the server write them into blocks first. \
-             Otherwise check --tenant, --config.file and --storage.…",
+            "tenant {tenant} has no stored profiles{} to query. If you pushed profiles recently, add --url with the server's address, \
+             so that the server writes them to the storage first. Otherwise check --tenant, --config.file and the --storage.* flags",
             if from_ms.is_some() || until_ms.is_some() { " in this range" } else { "" }
         );
         let blocks = Blocks { tenant: &tenant, ids: live.iter().map(|block| block.ulid.to_string()).collect() };

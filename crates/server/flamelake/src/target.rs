@@ -17,7 +17,7 @@ impl Roles {
     pub(crate) fn parse(text: &str, has_ring: bool) -> anyhow::Result<Self> {
         let names: Vec<&str> = text.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
         if names.is_empty() {
-            bail!("target is empty: use --target=all");
+            bail!("the setting `target` is empty, but must list the roles that this server runs: use --target=all to run every role");
         }
         let mut wanted = Vec::new();
         for name in names {
@@ -57,7 +57,10 @@ fn resolve(name: &str) -> anyhow::Result<Vec<ClusterRole>> {
                     [ALL, "write", "read", "backend"].into_iter().chain(ClusterRole::ALL.map(ClusterRole::name));
                 let hint =
                     find_most_similar(one, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
-                bail!("target {one:?} is unknown{hint}");
+                bail!(
+                    "--target accepts all, write, read, backend, distributor, ingester, store-gateway, querier and compactor, \
+                     but target {one:?} is unknown{hint}"
+                );
             }
         },
     })
@@ -84,8 +87,8 @@ mod tests {
         let error = |text: &str| Roles::parse(text, false).unwrap_err().to_string();
         Roles::parse("read,write,backend", false).unwrap();
         assert!(error("ingester").ends_with("set ring.etcd.endpoints, or use --target=all"));
-        assert_eq!(error("injester"), "target \"injester\" is unknown; did you mean ingester?");
-        assert_eq!(error("zzz"), "target \"zzz\" is unknown");
-        assert_eq!(error(""), "target is empty: use --target=all");
+        assert!(error("injester").ends_with("target \"injester\" is unknown; did you mean ingester?"));
+        assert!(error("zzz").ends_with("target \"zzz\" is unknown"));
+        assert!(error("").ends_with("use --target=all to run every role"));
     }
 }

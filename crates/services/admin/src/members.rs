@@ -178,7 +178,8 @@ impl AdminService {
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
             return Err(StatusError::unavailable(format!(
-                "cannot erase the tenant {tenant} yet: this cluster member still has rows of that tenant in memory, or does not know yet that the tenant was removed"
+                "cannot erase the data of the removed tenant {tenant} yet. This cluster member still holds the tenant's profiles in memory, \
+                 or has not yet learned that the erasure has begun. The erasure is retried automatically"
             )));
         }
         self.deps.catalog.forget_tenant(tenant);

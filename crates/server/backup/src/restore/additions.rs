@@ -72,7 +72,8 @@ impl Transfer<'_> {
                     .get_object_metadata(&delete_key(&self.target.tenant, id, DELETE_REWRITE_FINISHED_FILE_NAME))
                     .await?
                     .is_some(),
-                "cannot undo the delete request {id} yet, because it is still rewriting blocks: wait until its state is `purging`, and run the restore again"
+                "cannot undo the delete request {id} yet, because it is still deleting profiles. \
+                 Wait until `flamelake admin delete show {id}` reports the state `purging`, and then run the restore again"
             );
         }
         Ok(())
@@ -228,7 +229,8 @@ impl Transfer<'_> {
                 parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id))
             {
                 bail!(
-                    "the delete request {id} was accepted during the restore, so some restored profiles that it matches may still exist: send the delete request again, and then repeat this command"
+                    "the delete request {id} arrived while the restore was running, so it may have missed some restored profiles. \
+                     Send the same delete request again to delete them, and then run the restore again"
                 );
             }
         }

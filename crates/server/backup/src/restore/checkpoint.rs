@@ -73,7 +73,8 @@ impl Transfer<'_> {
         let stored = storage.catalog.read_backup_copy(tenant).await?;
         ensure!(
             stored.as_ref() == Some(&catalog),
-            "verification failed: the tenant's catalog does not match what was just written"
+            "verification failed: the restore wrote the tenant's catalog (its list of blocks), but read back different content. \
+             Make sure that no other process writes to the destination storage, and run the restore again"
         );
         self.remove_leftovers(&catalog, &written).await?;
         Ok(damaged)

@@ -152,7 +152,8 @@ impl Run<'_> {
         match TenantDirectoryCopy::read(&storage.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 bail!(
-                    "the storage already has a list of tenants and tokens, which is damaged: restore into an empty storage"
+                    "cannot restore, because the destination storage already contains a damaged list of tenants and tokens. \
+                     Point the --storage.* flags to an empty bucket or folder, and run the restore again"
                 )
             }
             read => Ok(Some(read?).filter(|own| !own.has_same_records(&wanted.records))),

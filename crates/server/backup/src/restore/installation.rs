@@ -33,7 +33,7 @@ impl Run<'_> {
         let wanted = self.rewind_directory(chosen, newest).await?;
         ensure!(
             !chosen.tenants.is_empty() || !wanted.documents.is_empty(),
-            "the backup has no tenants: check the flags --backup.…"
+            "there is nothing to restore, because the backup has no tenants: check that the --backup.* flags point to your backup"
         );
 
         let own = self.read_own_directory(&wanted).await?;
@@ -76,15 +76,17 @@ impl Run<'_> {
         let restored = self.conclude(&outcomes)?;
         ensure!(
             !wanted.is_damaged,
-            "the profiles are restored, but the tokens are not, because they are damaged in the backup: create the tokens again, and check the retention of each tenant"
+            "the profiles were restored, but the backup's list of tenants and tokens is damaged and could not be restored. \
+             Create the tokens again, and check each tenant's retention period"
         );
         Ok(restored)
     }
 
     fn check_no_server(&self) -> anyhow::Result<()> {
         match &self.evidence_of_use {
-            Some(sign) => bail!(
-                "cannot restore all tenants, because the storage is in use: {sign}. Name the tenants to restore, stop all servers cleanly, or use an empty storage"
+            Some(evidence) => bail!(
+                "cannot restore all tenants, because the destination storage is in use by a server ({evidence}). \
+                 Shut down all its servers cleanly, restore into an empty storage, or restore single tenants with `flamelake admin restore TENANT`"
             ),
             None => Ok(()),
         }
@@ -122,7 +124,8 @@ impl Run<'_> {
         }
         ensure!(
             !chosen.expired.contains(DIRECTORY),
-            "the snapshot of {time} has partly expired, and contains only some tenants: restore the remaining tenants by name, or choose a later snapshot"
+            "cannot restore all tenants from the snapshot of {time}, because part of that snapshot has expired. \
+             Choose a later snapshot with --at, or name the tenants to restore. `flamelake admin snapshots` lists what the backup still has"
         );
         Ok(chosen)
     }

@@ -20,9 +20,10 @@ impl Run<'_> {
         let RestoreRequest { storage, tenants, undo, report, .. } = self.request;
         ensure!(
             undo.tokens.is_empty(),
-            "--undo token:NAME works only in a full restore, because a restore of selected tenants does not restore tokens: create a new token instead"
+            "cannot use --undo token:NAME when you name the tenants to restore, because only a restore of all tenants restores tokens. \
+             Run the command without it, and create a new token instead"
         );
-        let newest = self.history.manifests.last().context("the backup has no snapshot: check the flags --backup.…")?;
+        let newest = self.history.manifests.last().context("the backup has no snapshot: check the --backup.* flags")?;
         // If the backup has no manifests, the tenants' settings come from its list of tenants and tokens, so that list must be readable.
         if let Some(part) = newest.directory.as_ref().filter(|part| part.index.is_empty()) {
             self.history
@@ -67,7 +68,7 @@ impl Run<'_> {
         let mut versions = self.history.list_versions(tenant.as_str());
         let newest = versions
             .last()
-            .with_context(|| format!("the backup has no tenant {tenant}: check the name and the flags --backup.…"))?
+            .with_context(|| format!("the backup has no tenant {tenant}: check the name and the --backup.* flags"))?
             .manifest;
         // Snapshots of an installation that was overwritten with `--replace` are used only if `--at` selects them.
         versions.retain(|version| at_ms.is_some() || version.manifest.installation == newest.installation);

@@ -119,7 +119,8 @@ impl Target<'_> {
         let name = self.name;
         if self.settings.is_removal_pending() {
             bail!(
-                "the tenant {name} is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {name}"
+                "cannot restore into the tenant {name}, because it is scheduled for removal. Its data has not been erased yet. \
+                 To cancel the removal and keep the data, run `flamelake admin tenants resume {name}`"
             );
         }
         if self.settings.has_erasure_begun() && !self.settings.is_erasure_complete() {
@@ -132,15 +133,15 @@ impl Target<'_> {
             Kinship::Heir { .. } => Ok(Relation::Heir),
             Kinship::Same if self.is_in_same_installation => Ok(Relation::Itself),
             _ if self.has_profiles => bail!(
-                "the storage already has data of tenant {name}, and that tenant may be a different customer than the one in the snapshot. \
-                 Restore the snapshot under another name with --as NAME"
+                "cannot restore into the tenant {name}: the storage already has data of tenant {name}, which may belong to a different customer \
+                 than the snapshot. To keep the two apart, restore under another tenant name with --as NAME"
             ),
             Kinship::PossibleHeir | Kinship::Unrelated
                 if self.has_same_name && self.has_tokens && !self.is_removal_undone =>
             {
                 bail!(
-                    "the tenant was removed, and its name has new tokens, which could read the restored profiles. \
-                     If these tokens belong to the customer in the backup, add --undo tenant:{name}. Otherwise restore under another name with --as NAME"
+                    "cannot restore {name}: the tenant was removed, and its name has new tokens. Their holders could read the restored profiles. \
+                     If they are the same customer as in the backup, add --undo tenant:{name}. Otherwise restore under another name with --as NAME"
                 )
             }
             _ => Ok(Relation::Empty),

@@ -236,7 +236,8 @@ impl Run<'_> {
             (Some(_), Some(error)) => Err(error),
             (Some(id), None) => {
                 bail!(
-                    "cannot undo the delete request {id}, because it does not exist or is older than the snapshot: check the id, or choose an earlier snapshot with --at"
+                    "cannot undo the delete request {id}: either the id is wrong, or the profiles were already deleted when the snapshot was taken. \
+                     Check the id given to --undo, or choose an earlier snapshot with --at"
                 )
             }
         }

@@ -41,9 +41,9 @@ impl LogDisk {
     pub(super) fn require_reachable(&self) -> anyhow::Result<()> {
         ensure!(
             read_id(&self.folder).as_ref() == Some(&self.id),
-            "the last server on this storage did not stop cleanly, and its write-ahead log is in {}, on a disk that this server does not have. \
-             If it still runs, stop it first. Otherwise mount that disk at the same path, so that its profiles are taken over. If the disk \
-             is lost, run `flamelake admin log abandon` with the same --storage.* flags as this server",
+            "the previous server did not stop cleanly, and this server cannot reach the disk with its write-ahead log, {}. \
+             Stop the previous server if it still runs. Otherwise mount the disk at the same path to recover the profiles. \
+             If the disk is lost, run `flamelake admin log abandon` with this server's --storage.* flags",
             self.folder.display()
         );
         Ok(())
