@@ -50,22 +50,22 @@ pub(crate) struct Credentials {
 /// Why fetching a profile from a profiled program failed. Each message is printed after the program's address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FetchError {
-    #[error("the program cannot be reached: {0}")]
+    #[error("the program to be profiled cannot be reached ({0}): check that it is running and listens on this address")]
     Down(String),
     #[error("the program did not answer within {0}")]
     Slow(String),
-    #[error("the program has no profile at this path ({0})")]
+    #[error("the program to be profiled does not serve a pprof profile at this URL (result of the request: {0})")]
     Missing(String),
     #[error(
         "the program refused the request ({0}): specify its token with --target-token-file, or in the file of targets"
     )]
     Denied(StatusCode),
     /// A Go program can take only one CPU profile at a time.
-    #[error("the program is already being profiled by another tool")]
+    #[error("the program is already being profiled by another tool, and a Go program can record only one CPU profile at a time: stop that tool, or wait until it has finished")]
     Busy,
     /// The program or a proxy does not allow a CPU profile of the requested duration. Before Go 1.23, the duration must be shorter than the
     /// `WriteTimeout` of the program's HTTP server.
-    #[error("the program refuses a CPU profile of this length, because of its WriteTimeout or the timeout of a proxy")]
+    #[error("the requested CPU profile takes longer than the `WriteTimeout` of the program's HTTP server, or the timeout of a proxy, allows: raise that timeout, or request a shorter profile")]
     TooLong,
     #[error("{0}")]
     Failed(String),

@@ -241,7 +241,7 @@ impl Client {
         let status = response.status();
         match parse_error(content_type(response), response.body()) {
             Some(refusal) => refusal.into(),
-            None => anyhow!("{base} returned {status}: check that it is the public port of a Flamelake server").into(),
+            None => anyhow!("the server at {base} returned {status} without a Flamelake error message: check that this URL points to the public port of a Flamelake server (4040 by default)").into(),
         }
     }
 
@@ -254,7 +254,7 @@ impl Client {
         if !error.is_connect() && ["Broken pipe", "reset by peer"].iter().any(|words| cause.to_string().contains(words))
         {
             return anyhow!(
-                "{} closed the connection: it has stopped, or the request is larger than its limit or that of a proxy",
+                "the server at {} closed the connection during the request. Check that the server is still running, and that the request does not exceed the size limit of the server or of a proxy",
                 self.base
             );
         }

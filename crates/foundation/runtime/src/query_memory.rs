@@ -41,7 +41,7 @@ tokio::task_local! {
 /// The error for a query that does not fit into the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the query needs more memory than is free; queries may use {} MiB (memory.limit): select fewer services or labels, or shorten the range",
+    "the query needs more memory than is free on the server, where all running queries share at most {} MiB. Select fewer services or labels, shorten the range, or give the server more memory (`memory.limit`)",
     bytes_max >> 20
 )]
 pub struct QueryTooLarge {

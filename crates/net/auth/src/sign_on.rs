@@ -230,7 +230,7 @@ impl SignOn {
                 let sealed =
                     self.sealer.encrypt_with_expiry(FETCH_PURPOSE, &SessionCode { session, challenge }, CODE_LIFETIME);
                 let sealed =
-                    sealed.ok_or_else(|| StatusError::internal("cannot encrypt the session for flamelake login"))?;
+                    sealed.ok_or_else(|| StatusError::internal("sign-in failed, because the server could not encrypt the session for the command line: run `flamelake login` again, and report a bug if it fails again"))?;
                 redirect(&format!("http://127.0.0.1:{port}/?code={sealed}"))?
             }
             None => {
@@ -310,7 +310,7 @@ fn surplus_sign_ins(headers: &HeaderMap, new_bytes: usize) -> Vec<&str> {
 
 fn redirect(to: &str) -> Result<Response<()>, StatusError> {
     let to = HeaderValue::from_str(to).map_err(|_| {
-        StatusError::internal("the redirect URL contains characters that are not valid in an HTTP header")
+        StatusError::internal("sign-in cannot redirect the browser, because the target URL contains characters that are not valid in an HTTP header: open Flamelake's start page and sign in from there")
     })?;
     let mut response = empty_response(StatusCode::FOUND);
     response.headers_mut().insert(header::LOCATION, to);

@@ -174,7 +174,7 @@ enum Fault {
     Query(#[source] CallError),
     #[error("the server acknowledged the {} profile of {}, but a query does not find it: the canary's test profile may be lost", .age.word(), crate::time::format_utc(*.at_ms))]
     Missing { age: Age, at_ms: i64 },
-    #[error("the {} profile of {} has the value {found}, not {value} as the canary pushed it", .age.word(), crate::time::format_utc(*.at_ms))]
+    #[error("the canary's {} test profile from {} was read back with a wrong value: the canary pushed {value}, but the query returned {found}", .age.word(), crate::time::format_utc(*.at_ms))]
     Wrong { age: Age, at_ms: i64, value: i64, found: i64 },
 }
 

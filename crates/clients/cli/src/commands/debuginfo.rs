@@ -185,7 +185,7 @@ impl Upload {
             let found = binaries::find(&files, is_folder);
             ensure!(
                 !found.is_empty(),
-                "found no ELF file; uploading a source map needs --service and --service-version"
+                "found no ELF file (a Linux executable, library or debug file) at this path: check the path. Uploading JavaScript source maps instead needs --service and --service-version"
             );
             return Ok(found);
         }

@@ -126,7 +126,7 @@ impl Diff {
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.
             ensure!(
                 self.gate.fail_over.is_none() || self.fail_if_empty,
-                "the growth limit of --fail-over was not checked: {nothing}"
+                "there are no profiles to compare, so the growth limit of `--fail-over` was not checked: {nothing}"
             );
             bail!(ErrorWithExitCode::Empty(nothing));
         };

@@ -80,7 +80,7 @@ async fn a_task_that_is_gone_ends_the_process() {
         (events.read(), error.to_string())
     }
     assert_eq!(outcome(async { Err(DiskFull) }).await, (vec!["base"], "worker failed: disk is full".to_owned()));
-    assert_eq!(outcome(async { Ok(()) }).await, (vec!["base"], "worker stopped unexpectedly".to_owned()));
+    assert_eq!(outcome(async { Ok(()) }).await, (vec!["base"], "the internal task worker stopped unexpectedly, without an error: restart Flamelake, and report this as a bug".to_owned()));
     assert_eq!(outcome(async { panic!("lost {}", 7) }).await, (vec!["base"], "worker panicked: lost 7".to_owned()));
 }
 

@@ -140,7 +140,7 @@ impl From<PartialResult> for v1::PartialResult {
 fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Result<PartialResult, StatusError> {
     let Some(result) = result.result else {
         return Err(StatusError::internal(
-            "another process sent a kind of query result that this version does not support: finish the upgrade",
+            "the query failed, because another Flamelake process sent a kind of result that this release does not support: upgrade all processes of the cluster to the same release",
         ));
     };
     Ok(match result {

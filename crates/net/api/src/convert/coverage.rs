@@ -109,7 +109,7 @@ impl TryFrom<v1::ProcessCoverage> for PushSummariesOfProcess {
         };
         if count == 0 || !process.groups.iter().all(fits) {
             return Err(StatusError::internal(
-                "the query result from another process is malformed: it has totals for pushes that are missing from its list of pushes",
+                "another Flamelake process sent a malformed query result: its list of pushes is empty or does not match its totals. Check that all Flamelake processes run the same release; if they do, report this as a bug",
             ));
         }
         let summary = |summary: process_coverage::Burst| ConsecutivePushesSummary {

@@ -167,6 +167,6 @@ fn timestamps(columns: &v1::FunctionPoints) -> Result<Vec<TimestampMs>, StatusEr
 
 fn malformed_columns() -> StatusError {
     StatusError::internal(
-        "the query result from another process is malformed: the timestamps and values of a function's time series are inconsistent",
+        "another Flamelake process sent a malformed query result: the timestamps and values of a function's time series are inconsistent. Check that all Flamelake processes run the same release; if they do, report this as a bug",
     )
 }

@@ -258,7 +258,7 @@ impl TryFrom<v1::Selection> for ProfileSelectionCriteria {
                 v1::matcher::Op::NotMatch => MatchOp::MatchesNot,
                 v1::matcher::Op::Unspecified => {
                     return Err(StatusError::invalid_argument(
-                        "the query has a label matcher with an operator that this version does not support: finish the upgrade",
+                        "another Flamelake process sent a query whose label matcher has an operator that this release does not support: upgrade all processes of the cluster to the same release",
                     ));
                 }
             };

@@ -23,7 +23,7 @@ pub(super) enum NoGroup {
     )]
     MissingClaim { claim: String, sent: String },
     #[error(
-        "the OpenID Connect claim {claim} is missing or is not a list of groups, but the provider sent a nested one (a list inside a JSON object): to use that list, \
+        "the OpenID Connect claim {claim} holds no list of the user's groups, but the provider sent a list inside a JSON object. To read the groups from that list, \
          set auth.oidc.groups-claim to {paths}"
     )]
     NestedClaim { claim: String, paths: String },
@@ -39,16 +39,17 @@ pub(super) enum NoGroup {
     #[error("the claim {claim} is empty: add the user to a group at the OpenID Connect provider")]
     EmptyClaim { claim: String },
     #[error(
-        "the email address {address} does not count as a group, because the OpenID Connect provider has not verified it (email_verified is false)"
+        "the email address {address} cannot give the user rights, because the OpenID Connect provider has not verified it (`email_verified` is not true): verify the address at the provider, then sign in again"
     )]
     UnverifiedAddress { address: String },
     #[error(
-        "no group of the user matches exactly: the provider names the group {sent}, but auth.tokens-file names it {listed}; \
+        "the user has no rights, because group names must match exactly. The OpenID Connect provider names the group {sent}, but auth.tokens-file names it {listed}; \
          if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },
     #[error(
-        "the user has no rights, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}"
+        "the user has no rights, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}. \
+         Add a `group:NAME` line for one of these groups to that file, or add the user to a listed group at the OpenID Connect provider"
     )]
     Unlisted { claim: String, groups: String },
 }

@@ -61,7 +61,7 @@ impl KeySet {
         let decoded = jsonwebtoken::decode(token, &key.for_algorithm(header.alg)?, &signature_only(header.alg));
         let decoded = decoded.map_err(|error| match error.kind() {
             ErrorKind::InvalidSignature => anyhow!("the ID token's signature is invalid"),
-            ErrorKind::InvalidToken if header.crit.is_some() => anyhow!("the ID token's crit header is not supported"),
+            ErrorKind::InvalidToken if header.crit.is_some() => anyhow!("the ID token's `crit` header requires a JWT extension that Flamelake does not support: configure the OpenID Connect provider to issue ID tokens without that header"),
             _ => error.into(),
         })?;
         check_claims(&decoded.claims, expected)?;
@@ -78,7 +78,7 @@ impl PublicKey {
             ("EC", AlgorithmFamily::Ec) => DecodingKey::from_ec_components(&self.x, &self.y)?,
             (kind, _) => {
                 bail!(
-                    "the ID token is signed with the algorithm \"{algorithm:?}\" and a key of kind {kind:?}, which is not supported: make the provider sign with RSA or ECDSA"
+                    "the ID token's combination of signing algorithm \"{algorithm:?}\" and key type {kind:?} is not supported: configure the OpenID Connect provider to sign ID tokens with RSA (such as RS256) or ECDSA (such as ES256)"
                 )
             }
         })

@@ -59,7 +59,7 @@ impl Api {
         body: Option<Value>,
     ) -> anyhow::Result<Value> {
         if let Some(name) = path.iter().find(|name| ["", ".", ".."].contains(name)) {
-            bail!("{name:?} is not a valid name for a tenant or token");
+            bail!("{name:?} is not a valid name for a tenant or token: a name cannot be empty, `.` or `..`");
         }
         let mut url = Url::parse("http://server/api/v1/admin")?;
         url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.extend(path));

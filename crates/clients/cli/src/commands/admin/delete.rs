@@ -186,7 +186,7 @@ impl Create {
                 );
             } else if is_everything(&selector) {
                 bail!(
-                    "{selector} selects all services: nothing was deleted. Repeat the command with --yes to delete their profiles"
+                    "nothing was deleted, because the selector {selector} matches all services and the deletion was not confirmed. Narrow the selector, or repeat the command with `--yes` to delete profiles of all services"
                 );
             }
         }

@@ -109,7 +109,7 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
     for (label, value) in &push.labels {
         if label == "__name__" {
             bail!(
-                "the label __name__ is only for pprof files: use --kind to specify what a {} file measures",
+                "the label `__name__` can be set only for pprof files, but this file has the format {}: remove the label. For formats that do not record what they measure, such as folded, use `--kind` instead",
                 format.name()
             );
         }
@@ -272,7 +272,7 @@ mod tests {
     #[test]
     fn what_cannot_be_said_is_refused() {
         let told = path(&[("__name__", "x")], ProfileFileFormat::Jfr).unwrap_err();
-        assert_eq!(told, "the label __name__ is only for pprof files: use --kind to specify what a jfr file measures");
+        assert_eq!(told, "the label `__name__` can be set only for pprof files, but this file has the format jfr: remove the label. For formats that do not record what they measure, such as folded, use `--kind` instead");
     }
 
     #[test]

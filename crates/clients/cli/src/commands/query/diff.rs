@@ -40,7 +40,7 @@ pub(super) async fn show(
         show_warnings(queries.client());
         if gate.fail_over.is_some() && !view.fail_if_empty {
             bail!(
-                "neither the candidate nor the baseline has profiles, so the growth limit of --fail-over was not checked: {}",
+                "the growth limit of `--fail-over` was not checked, because both sides of the comparison (baseline and candidate) have no profiles: {}",
                 explain_empty(queries).await
             );
         }
@@ -63,7 +63,7 @@ pub(super) async fn show(
             let of = format!("{} from {}", queries.selector, show_range(queries.range));
             ensure!(
                 gate.fail_over.is_none(),
-                "the {name} has no profiles, so the growth limit of --fail-over was not checked: {of}"
+                "the growth limit of `--fail-over` was not checked, because the {name} has no profiles to compare. Check its selector and time range: {of}"
             );
             print_to_stderr(&format!("flamelake: the {name} has no profiles: {of}"));
         }

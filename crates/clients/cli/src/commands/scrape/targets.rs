@@ -138,7 +138,7 @@ pub(super) fn list(
     ensure!(!entries.is_empty(), "the file lists no targets: add the addresses of the programs to scrape");
     ensure!(
         entries.len() <= TARGETS_MAX,
-        "there are more than {TARGETS_MAX} targets, which is the limit of flamelake scrape: use Grafana Alloy for more programs"
+        "too many targets: `flamelake scrape` can profile at most {TARGETS_MAX} programs. Split the targets among several `flamelake scrape` processes, or collect the profiles with Grafana Alloy"
     );
     let beside_file = |path: PathBuf| file.and_then(Path::parent).map_or(path.clone(), |folder| folder.join(path));
     let mut targets = Vec::new();
