@@ -85,7 +85,7 @@ impl RestoreTargetTenants {
         let target = request.target;
         if target.as_str() == ALL_TENANTS {
             return Err(StatusError::invalid_argument(
-                "* cannot be the name of a tenant: choose another name with --as",
+                "cannot restore into a tenant named `*`, because `*` stands for all tenants in a token. Choose another name with `--as`",
             ));
         }
         let decide = |state: &State| Ok(one_tenant(target, request.apply(state.records.tenants.get(target.as_str()))?));

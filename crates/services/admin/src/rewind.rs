@@ -152,7 +152,7 @@ impl TenantDirectoryRollback<'_> {
             return Ok(());
         }
         Err(StatusError::invalid_argument(format!(
-            "--undo: cannot restore the token {label:?}, because one of its tenants was removed: add --undo tenant:NAME for that tenant"
+            "cannot restore the token {label:?} with `--undo`: one of the token's tenants was removed, and that name may now belong to another customer. To restore the tenant too, add `--undo tenant:NAME`"
         )))
     }
 }

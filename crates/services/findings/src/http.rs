@@ -129,9 +129,8 @@ async fn refresh(
     let until_ms = parse_time("until", &request.params.until, now_ms, now_ms)?;
     let span = TimeSpan::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
     if span.length_ms() == 0 {
-        return Err(
-            StatusError::invalid_argument("the parameter from must be in the past, and earlier than until").into()
-        );
+        let why = "cannot analyse an empty time range: set the parameter `from` to a past time before `until`";
+        return Err(StatusError::invalid_argument(why).into());
     }
     Box::pin(findings.refresh(request.tenant()?, filter.service, span)).await?;
     Ok(Json(findings.list_findings(request.tenant()?, filter).await?))

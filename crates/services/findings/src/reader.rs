@@ -267,7 +267,11 @@ impl ProfileReader {
         )]
         let thread =
             std::thread::Builder::new().name("findings".to_owned()).spawn(move || drop(finish.send(rule(&stacks))));
-        thread.map_err(|error| StatusError::unavailable(format!("a check for findings cannot start: {error}")))?;
+        thread.map_err(|error| {
+            StatusError::unavailable(format!(
+                "the server cannot start a thread to analyse profiles for problems such as regressions and leaks: {error}. Try again; if this persists, check the server's memory and thread limits"
+            ))
+        })?;
         while let Some((part, reply)) = requests.recv().await {
             drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?));
         }

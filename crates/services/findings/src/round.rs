@@ -125,7 +125,7 @@ impl FindingsService {
         for (service, inventory) in services.iter().filter(|(service, _)| is_watched(&reader.limits, service)) {
             if occasion != InspectionTrigger::Refresh && !(self.deps.owns)(tenant) {
                 return Err(StatusError::unavailable(
-                    "the check for findings was stopped, because another querier has taken over the tenant",
+                    "this querier stopped analysing the tenant's profiles for problems such as regressions and leaks, because another querier has taken over that work. No action is needed",
                 ));
             }
             let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut changes).await;
@@ -158,7 +158,7 @@ impl FindingsService {
             // Profiles were deleted after this check began. Its results may contain names from those profiles, so they must not be stored.
             if document.erased.last() != known.erased.last() {
                 return Err(StatusError::unavailable(
-                    "profiles were deleted while they were checked for findings: try again",
+                    "the results of the analysis for problems such as regressions and leaks were discarded, because some of the tenant's profiles were deleted while it ran. Try again",
                 ));
             }
             changes.iter().for_each(|change| document.apply(change.clone()));

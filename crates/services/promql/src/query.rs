@@ -75,7 +75,10 @@ pub async fn evaluate_instant_query(
 ) -> Result<Vec<InstantSample>, StatusError> {
     let kind = request.query.root.kind();
     if kind != Kind::Vector {
-        return Err(StatusError::invalid_argument(format!("expected type instant vector, got {}", kind.name())));
+        return Err(StatusError::invalid_argument(format!(
+            "expected type instant vector, got {}: the expression must return one value per series. Use, for example, a series selector without a range such as [5m]",
+            kind.name()
+        )));
     }
     execute_with(source, request, samples_of).await
 }
@@ -159,7 +162,7 @@ fn check_ranges(plan: &Plan, range_ms_max: i64) -> Result<(), StatusError> {
         return Ok(());
     }
     Err(StatusError::invalid_argument(format!(
-        "a range in square brackets, such as [5m], is longer than the limit (max_query_length, actual: {}, limit: {}): shorten it",
+        "the query has a range of {} in square brackets, but the limit `max_query_length` allows at most {}. Shorten that range",
         DurationMsDisplay(longest),
         DurationMsDisplay(range_ms_max)
     )))

@@ -23,13 +23,19 @@ const ATTEMPTS_MAX: u32 = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BackupMismatch {
     /// The catalog's version is lower than the version of the copy.
-    #[error("the tenant's catalog is older than the catalog in the backup")]
+    #[error(
+        "the tenant was not backed up, because the storage may have lost recent data: the tenant's catalog (its list of blocks) is older than the copy in the backup"
+    )]
     Older,
     /// The catalog refers to none of the write-ahead logs that the copy refers to.
-    #[error("the tenant has no profile in common with the backup")]
+    #[error(
+        "the tenant was not backed up, because its data may have been lost or replaced: the tenant now has no profile in common with the backup"
+    )]
     Unrelated,
     /// The catalog was repaired, and the repair did not find all rows that the copy has.
-    #[error("the tenant's catalog was repaired, and lacks profiles that the backup has")]
+    #[error(
+        "the tenant was not backed up, because a repair of its catalog (its list of blocks) did not recover some profiles that are still in the backup"
+    )]
     LostRows,
 }
 

@@ -27,7 +27,7 @@ pub enum CatalogError {
     },
     /// Every attempt failed because other writers changed the catalog at the same time.
     #[error(
-        "cannot read or update the catalog of tenant {tenant}, because it was changed by other writers during all {attempts} attempts: try again"
+        "cannot read or update the catalog of tenant {tenant}: other writers changed the catalog during each of {attempts} attempts. Try again"
     )]
     Contention {
         /// The tenant that owns the catalog.

@@ -83,7 +83,7 @@ pub enum InvalidCommit {
     },
     /// The commit adds a block so late that its files may already have been deleted as garbage. The block must be built again.
     #[error(
-        "cannot add block {block}, because it was committed too late: the catalog now accepts only block ids above {floor}, so the block must be written again with a new id"
+        "cannot add block {block} to the catalog: the block was created too long ago, so cleanup may already have deleted its files. Flamelake must write the data again as a new block, with an id above {floor}"
     )]
     BelowFloor {
         /// Id of the block.
@@ -93,7 +93,7 @@ pub enum InvalidCommit {
     },
     /// The commit's range of write-ahead log segments is empty, or does not begin right after the last segment that is already in blocks.
     #[error(
-        "cannot record the segments after {from} and up to {to} of the write-ahead log {log} as stored in blocks: the range must be non-empty and start right after segment {at}, the last one that is already in blocks"
+        "the catalog refused to mark the segments after {from} and up to {to} of the write-ahead log {log} as stored in blocks. Blocks cover this log up to segment {at}, so the range is empty, repeats segments or skips some"
     )]
     Watermark {
         /// Name of the log: `<ingester>/<epoch>`.

@@ -35,7 +35,7 @@ pub enum JournalError {
     },
     /// The log data that is not yet in blocks has reached `log.bytes-max`.
     #[error(
-        "the write-ahead log is full: {bytes} bytes are not yet in blocks, and log.bytes-max is {bytes_max}; check the server logs for failed flushes"
+        "the write-ahead log is full: {bytes} bytes are waiting to be written to blocks, and `log.bytes-max` allows {bytes_max}. Pushes fail until a flush frees space, so check the server logs for failed flushes (docs/runbooks/pushes.md#flamelakeloguncovered)"
     )]
     UncoveredFull {
         /// Size of the log data that is not yet in blocks.
@@ -53,7 +53,7 @@ pub enum JournalError {
     },
     /// Another process took over the log, or this process was suspended for too long.
     #[error(
-        "the write-ahead log {log} is sealed and accepts no more writes, because another process took it over or this ingester was suspended for too long: the ingester must start a new log"
+        "the write-ahead log {log} is sealed (closed for writes), because another process took it over or this ingester was suspended for too long. The ingester starts a new log automatically: try again"
     )]
     Sealed {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -64,7 +64,7 @@ pub enum JournalError {
     Closed,
     /// A segment is durable, but applying its entries to the ingester's memory failed.
     #[error(
-        "segment {seq} of the write-ahead log {log} was stored, but could not be loaded into the ingester's memory"
+        "internal error: the ingester stored segment {seq} of the write-ahead log {log}, but could not load it into memory, so queries may miss its profiles. Please report this, with the cause from the server logs"
     )]
     Apply {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -73,7 +73,10 @@ pub enum JournalError {
         seq: u64,
     },
     /// Another process has locked the folder.
-    #[error("the log folder {} is in use by another process: stop that process, or set log.url to a different folder", path.display())]
+    #[error(
+        "cannot open the write-ahead log: its folder is in use by another process, which holds the lock file {}. Stop that process, or set `log.url` to a different folder",
+        path.display()
+    )]
     Locked {
         /// The lock file.
         path: PathBuf,
@@ -119,14 +122,17 @@ pub enum JournalError {
     /// The object store contradicts itself. Creating a segment keeps failing because the object exists, while reading it keeps failing
     /// because it does not exist.
     #[error(
-        "the object store refuses to create {key} because it exists, but reports it as missing when it is read: remove the incomplete object from the store (docs/runbooks/storage.md#flamelakebucketdown)"
+        "the object store refuses to create {key} (\"already exists\"), but a read of the same object returns \"not found\". The object was probably written incompletely: delete it from the bucket (docs/runbooks/storage.md#flamelakebucketdown)"
     )]
     Contradiction {
         /// Key of the object.
         key: String,
     },
     /// An operation on a log file failed.
-    #[error("a file operation of the write-ahead log failed: {failure} {}", path.display())]
+    #[error(
+        "a file operation of the write-ahead log failed, so check the disk and the permissions of the log's folder: {failure} {}",
+        path.display()
+    )]
     Io {
         /// The words that precede the path in the message, such as `cannot open`.
         failure: &'static str,

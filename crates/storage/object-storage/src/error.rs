@@ -4,8 +4,8 @@ use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::failure::{Failure, RootCause};
 
-const FREE_SPACE: &str = "free some space, and writing resumes automatically; to let a single server delete its oldest profiles instead, set \
-    compactor.retention-size below the size of the disk";
+const RETENTION_ADVICE: &str = "To let a single server delete its oldest profiles instead, set `compactor.retention-size` below the size of \
+    the disk";
 
 /// A failed operation on an object. `key` is relative to the bucket's prefix.
 #[derive(Debug, thiserror::Error)]
@@ -17,13 +17,17 @@ pub enum StorageError {
         key: String,
     },
     /// The disk is full or the quota is exhausted.
-    #[error("no space left for object {key}: {FREE_SPACE}")]
+    #[error(
+        "no space left for object {key}: the disk is full or its quota is used up. Free some space, and writing resumes automatically. {RETENTION_ADVICE}"
+    )]
     OutOfSpace {
         /// Key of the object.
         key: String,
     },
     /// The disk is full, except for the space that `storage.filesystem.reserve-bytes` keeps free.
-    #[error("the disk is full except for the space that storage.filesystem.reserve-bytes keeps free: {FREE_SPACE}")]
+    #[error(
+        "cannot write: the disk is full except for the space that `storage.filesystem.reserve-bytes` keeps free. Free some space, and writing resumes automatically. {RETENTION_ADVICE}"
+    )]
     OnlyReserveLeft,
     /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
     #[error("the configured storage cannot be used: {reason}")]
@@ -44,7 +48,7 @@ pub enum StorageError {
     /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
     /// have taken effect.
     #[error(
-        "cannot create object {key}: choosing between concurrent writers through etcd (log.arbiter) failed; if this persists, check etcd"
+        "cannot confirm that object {key} was created, because etcd (`log.arbiter`) did not decide which writer may create it. If this persists, check that etcd is healthy and reachable"
     )]
     Undecided {
         /// Key of the object.

@@ -108,7 +108,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
             }
         }
         Err(StatusError::unavailable(format!(
-            "cannot read the {}: the object store lists a version of this document, but reports it as missing when it is read; try again",
+            "cannot read the {}: on every attempt, the newest version that the object store listed could not be found. Other writers may be replacing it; try again",
             self.what
         )))
     }

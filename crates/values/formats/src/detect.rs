@@ -26,7 +26,7 @@ pub enum FormatDetectionError {
     },
     /// Only some of the lines end in a count.
     #[error(
-        "{counted} of {lines} lines end in a count: either every line must end in a count (folded stacks) or none (one stack per line)"
+        "cannot detect the profile format, because only {counted} of {lines} lines end in a count (folded stacks have a count on each line, as in `main;work 3`; plain stack lines have no counts)"
     )]
     Mixed {
         /// Number of lines with a count.
@@ -35,7 +35,7 @@ pub enum FormatDetectionError {
         lines: usize,
     },
     /// The file was not recognised at all.
-    #[error("unrecognised profile format")]
+    #[error("unrecognised profile format (the contents do not match any format listed in docs/ingest.md)")]
     Unknown,
 }
 

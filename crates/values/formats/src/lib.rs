@@ -211,7 +211,7 @@ pub enum FormatError {
     /// The suffix of the application name, such as `.cpu` in `app.cpu`, is not a known profile type. This is a separate variant because the
     /// server's response to this error depends on the body's format.
     #[error(
-        "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the application name in .cpu, .wall, .inuse_space or another suffix listed in docs/ingest.md"
+        "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; the suffix of the application name must say what was measured, as in `myapp.cpu`. Use `.cpu`, `.wall`, `.inuse_space` or another suffix listed in docs/ingest.md"
     )]
     UnknownType(String),
     /// The body is an OTLP export. The caller passes it to [`otlp::decode_export_request`] with its memory budget.

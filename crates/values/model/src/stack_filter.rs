@@ -90,7 +90,7 @@ impl StackFilter {
             return Ok(filter);
         }
         Err(StatusError::invalid_argument(
-            "an own-code setting, which classifies functions as the service's own code or as libraries, may contain only as_own=… and as_library=… terms",
+            "invalid own-code setting: it may contain only `as_own=…` and `as_library=…` terms, which mark functions as your service's code or as library code. Remove all other terms",
         ))
     }
 

@@ -107,7 +107,7 @@ pub enum DecodeError {
     },
     /// The labels of all series of the profile are too large together.
     #[error(
-        "the series of the profile have more than {} MiB of labels together, which is the limit; drop the sample label with the most values", limit >> 20
+        "the profile's sample labels split it into series whose labels together exceed the limit of {} MiB. Remove the sample label that has the most distinct values", limit >> 20
     )]
     TooManyLabelBytes {
         /// The limit in bytes.

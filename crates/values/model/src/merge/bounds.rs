@@ -150,8 +150,8 @@ fn check(count: usize, max: usize, limit_and_advice: impl FnOnce() -> String) ->
     if count <= max {
         return Ok(());
     }
+    let limit_and_advice = limit_and_advice();
     Err(StatusError::resource_exhausted(format!(
-        "the query result exceeds a size limit, because it has more than {}",
-        limit_and_advice()
+        "the query result exceeds a size limit, because it has more than {limit_and_advice}"
     )))
 }

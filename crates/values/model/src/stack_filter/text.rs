@@ -78,7 +78,9 @@ impl StackFilter {
         while !rest.is_empty() {
             let refuse = |why| {
                 let term: String = rest.chars().take_while(|char| !char.is_whitespace()).take(QUOTED_MAX).collect();
-                StatusError::invalid_argument(format!("invalid term {term:?} in the filter of stacks: {why}"))
+                StatusError::invalid_argument(format!(
+                    "invalid term {term:?} in the filter of stacks: {why}. See docs/filters.md for the syntax"
+                ))
             };
             rest = filter.add_first_term(rest).map_err(refuse)?.trim_start();
         }

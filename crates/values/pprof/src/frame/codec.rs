@@ -21,7 +21,7 @@ pub(super) const VERSION: u8 = 1;
 pub enum ProfileFrameError {
     /// The bytes were written by a newer release, or are not a profile frame at all.
     #[error(
-        "an encoded profile (as sent to an ingester) has the unknown version {found}, but this release reads only version {}; upgrade Flamelake",
+        "cannot read a profile in version {found} of Flamelake's internal encoding, because this release supports only version {}. If a newer release wrote the profile, upgrade this server; otherwise the data is damaged",
         VERSION
     )]
     Version {
@@ -29,7 +29,7 @@ pub enum ProfileFrameError {
         found: u8,
     },
     /// The bytes are truncated or inconsistent.
-    #[error("an encoded profile frame (a profile as sent to an ingester) is damaged: {0}")]
+    #[error("cannot read a profile in Flamelake's internal encoding, because the data is damaged: {0}")]
     Damaged(&'static str),
 }
 
