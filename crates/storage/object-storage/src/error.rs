@@ -18,7 +18,7 @@ pub enum StorageError {
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for object {key}: the disk is full or its quota is used up. Free some space, and writing resumes automatically. {RETENTION_ADVICE}"
+        "no space left for object {key}: the disk is full or its quota is used up; free some space, and writing resumes automatically. {RETENTION_ADVICE}"
     )]
     OutOfSpace {
         /// Key of the object.
@@ -26,7 +26,7 @@ pub enum StorageError {
     },
     /// The disk is full, except for the space that `storage.filesystem.reserve-bytes` keeps free.
     #[error(
-        "cannot write: the disk is full except for the space that `storage.filesystem.reserve-bytes` keeps free. Free some space, and writing resumes automatically. {RETENTION_ADVICE}"
+        "cannot write: the disk is full except for the space that `storage.filesystem.reserve-bytes` keeps free; free some space, and writing resumes automatically. {RETENTION_ADVICE}"
     )]
     OnlyReserveLeft,
     /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
