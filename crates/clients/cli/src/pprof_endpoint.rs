@@ -61,11 +61,15 @@ pub(crate) enum FetchError {
     )]
     Denied(StatusCode),
     /// A Go program can take only one CPU profile at a time.
-    #[error("the program is already being profiled by another tool, and a Go program can record only one CPU profile at a time: stop that tool, or wait until it has finished")]
+    #[error(
+        "the program is already being profiled by another tool, and a Go program can record only one CPU profile at a time: stop that tool, or wait until it has finished"
+    )]
     Busy,
     /// The program or a proxy does not allow a CPU profile of the requested duration. Before Go 1.23, the duration must be shorter than the
     /// `WriteTimeout` of the program's HTTP server.
-    #[error("the requested CPU profile takes longer than the `WriteTimeout` of the program's HTTP server, or the timeout of a proxy, allows: raise that timeout, or request a shorter profile")]
+    #[error(
+        "the requested CPU profile takes longer than the `WriteTimeout` of the program's HTTP server, or the timeout of a proxy, allows: raise that timeout, or request a shorter profile"
+    )]
     TooLong,
     #[error("{0}")]
     Failed(String),

@@ -20,7 +20,9 @@ pub enum SupervisorError {
         message: String,
     },
     /// A task returned although it had not been asked to stop.
-    #[error("the internal task {part} stopped unexpectedly, without an error: restart Flamelake, and report this as a bug")]
+    #[error(
+        "the internal task {part} stopped unexpectedly, without an error: restart Flamelake, and report this as a bug"
+    )]
     Ended {
         /// The name of the task.
         part: &'static str,

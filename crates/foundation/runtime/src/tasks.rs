@@ -112,6 +112,9 @@ mod tests {
         tasks.join().await;
         let tasks = BackgroundTasks::default();
         tasks.spawn("short", &CancellationToken::new(), async {});
-        assert_eq!(tasks.wait_for_first_failure().await.to_string(), "the internal task short stopped unexpectedly, without an error: restart Flamelake, and report this as a bug");
+        assert_eq!(
+            tasks.wait_for_first_failure().await.to_string(),
+            "the internal task short stopped unexpectedly, without an error: restart Flamelake, and report this as a bug"
+        );
     }
 }

@@ -57,7 +57,9 @@ pub enum TokensFileError {
         path: PathBuf,
     },
     /// The file had entries before and is now blank.
-    #[error("auth.tokens-file {path} is now empty, which may be an accident, so the previous tokens stay valid. To revoke all of them on purpose, write only a comment line such as `# no tokens` to the file")]
+    #[error(
+        "auth.tokens-file {path} is now empty, which may be an accident, so the previous tokens stay valid. To revoke all of them on purpose, write only a comment line such as `# no tokens` to the file"
+    )]
     Empty {
         /// The tokens file.
         path: PathBuf,

@@ -51,7 +51,10 @@ fn configure(trusted: &[u8], identity: Option<&[u8]>) -> anyhow::Result<ClientCo
     let trusted = read(trusted)?;
     let mut roots = RootCertStore::empty();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    ensure!(roots.add_parsable_certificates(trusted.clone()).0 > 0, "the CA file contains no PEM certificate that can be parsed: use a file with a valid `-----BEGIN CERTIFICATE-----` block");
+    ensure!(
+        roots.add_parsable_certificates(trusted.clone()).0 > 0,
+        "the CA file contains no PEM certificate that can be parsed: use a file with a valid `-----BEGIN CERTIFICATE-----` block"
+    );
     let usual = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider)).build()?;
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(Verifier { trusted, usual }));

@@ -77,7 +77,9 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemoryAccount) 
     // Some editors and shells put a byte order mark before UTF-8 text.
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     if body.is_empty() {
-        return Err(StatusError::invalid_argument("zero-length payload is not a valid JSON object: the request body is empty. To send a request without fields, use the body {}"));
+        return Err(StatusError::invalid_argument(
+            "zero-length payload is not a valid JSON object: the request body is empty. To send a request without fields, use the body {}",
+        ));
     }
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(StatusError::invalid_argument("payload is not a JSON object"));

@@ -42,7 +42,9 @@ fn unpack(
     memory: &RequestMemoryAccount,
 ) -> Result<Bytes, StatusError> {
     let too_large = || {
-        StatusError::resource_exhausted(format!("decompressed size exceeds limit {max} bytes: the data that you sent is too large once it is decompressed. Send less data in each request"))
+        StatusError::resource_exhausted(format!(
+            "decompressed size exceeds limit {max} bytes: the data that you sent is too large once it is decompressed. Send less data in each request"
+        ))
     };
     if size.is_some_and(|size| size > max) {
         return Err(too_large());

@@ -216,7 +216,9 @@ fn exemplar_kind(number: i32) -> Result<ExemplarKind, StatusError> {
     match number {
         0 | 1 => Ok(ExemplarKind::None),
         2 => Ok(ExemplarKind::Individual),
-        3 => Err(StatusError::unimplemented("span exemplars are not implemented for time series queries: set `exemplar_type` to `EXEMPLAR_TYPE_INDIVIDUAL` to get example profiles instead")),
+        3 => Err(StatusError::unimplemented(
+            "span exemplars are not implemented for time series queries: set `exemplar_type` to `EXEMPLAR_TYPE_INDIVIDUAL` to get example profiles instead",
+        )),
         other => Err(StatusError::invalid_argument(format!(
             "unknown exemplar type {other}: set `exemplar_type` to `EXEMPLAR_TYPE_NONE` or `EXEMPLAR_TYPE_INDIVIDUAL`"
         ))),

@@ -41,7 +41,11 @@ pub fn list_snapshots<'a>(
 ) -> LocalBoxFuture<'a, anyhow::Result<Vec<SnapshotSummary>>> {
     Box::pin(async move {
         let history = History::read(backup, reporter).await?;
-        ensure!(history.kind != PlaceKind::Storage, "cannot list snapshots, because {} is not a backup: check that the --backup.* flags point to your backup", backup.name);
+        ensure!(
+            history.kind != PlaceKind::Storage,
+            "cannot list snapshots, because {} is not a backup: check that the --backup.* flags point to your backup",
+            backup.name
+        );
         let is_wanted = |name: &str| tenants.is_empty() || tenants.iter().any(|tenant| tenant.as_str() == name);
         report_peculiarities(&history, &is_wanted, reporter);
 

@@ -52,8 +52,10 @@ pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
                 "log.arbiter is etcd, but the filesystem backend needs no arbiter: leave it empty"
             );
         }
-        other => bail!("{other:?} is not a valid value for `log.arbiter`. Leave the setting empty, or set it to `etcd` if your object store \
-         does not support conditional writes"),
+        other => bail!(
+            "{other:?} is not a valid value for `log.arbiter`. Leave the setting empty, or set it to `etcd` if your object store \
+         does not support conditional writes"
+        ),
     }
     Ok(())
 }

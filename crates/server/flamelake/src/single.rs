@@ -109,8 +109,10 @@ impl Takeover {
 pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow::Result<Vec<PathBuf>> {
     let (number, previous) = ServerRecord::newest(bucket).await?;
     if previous.disks.is_empty() {
-        bail!("there is nothing to abandon: this storage has no record of a write-ahead log left on a separate disk. \
-         If a server told you to run this command, use the same --storage.* flags as that server");
+        bail!(
+            "there is nothing to abandon: this storage has no record of a write-ahead log left on a separate disk. \
+         If a server told you to run this command, use the same --storage.* flags as that server"
+        );
     }
     Ownership::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
     Ok(previous.disks.into_iter().map(|disk| disk.folder).collect())

@@ -17,7 +17,9 @@ impl Roles {
     pub(crate) fn parse(text: &str, has_ring: bool) -> anyhow::Result<Self> {
         let names: Vec<&str> = text.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
         if names.is_empty() {
-            bail!("the setting `target` is empty, but must list the roles that this server runs: use --target=all to run every role");
+            bail!(
+                "the setting `target` is empty, but must list the roles that this server runs: use --target=all to run every role"
+            );
         }
         let mut wanted = Vec::new();
         for name in names {

@@ -112,7 +112,13 @@ impl Import {
         let source = Source::new(source, parallel);
         let units = units(source.series(&self.query, [start, end]).await?)?;
         let Some(first) = units.first() else {
-            bail!("nothing was imported: the source server {} has no profiles between {} and {} that match the selector {}. Check `--from`, `--until`, `--query` and `--source-tenant`", self.source, self.from, self.until, self.query);
+            bail!(
+                "nothing was imported: the source server {} has no profiles between {} and {} that match the selector {}. Check `--from`, `--until`, `--query` and `--source-tenant`",
+                self.source,
+                self.from,
+                self.until,
+                self.query
+            );
         };
         let has_readings = source.has_readings(first, end).await;
         if !has_readings {

@@ -87,5 +87,7 @@ fn id_at(column: &[u8], at: usize) -> [u8; 16] {
 }
 
 fn malformed_columns(what: &str) -> StatusError {
-    StatusError::internal(format!("another Flamelake process sent a malformed heatmap, which has {what}. Check that all Flamelake processes run the same release; if they do, report this as a bug"))
+    StatusError::internal(format!(
+        "another Flamelake process sent a malformed heatmap, which has {what}. Check that all Flamelake processes run the same release; if they do, report this as a bug"
+    ))
 }

@@ -42,7 +42,9 @@ pub(crate) fn check(
     sums: &HourlySums,
 ) -> Result<Option<TimeRange>, StatusError> {
     if start.0 == 0 || end.0 == 0 {
-        return Err(StatusError::invalid_argument("missing time range in the query: give both a start and an end time, neither of which may be 0"));
+        return Err(StatusError::invalid_argument(
+            "missing time range in the query: give both a start and an end time, neither of which may be 0",
+        ));
     }
     let asked = TimeRange::new(start, end).map_err(|error| StatusError::from_error_with_code(&error))?;
     RangeCut::check(start.0, end.0, now.0, limits);

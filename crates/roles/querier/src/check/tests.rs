@@ -77,7 +77,11 @@ fn invalid<T: std::fmt::Debug>(result: Result<T, StatusError>) -> String {
 #[test]
 fn ranges_need_both_ends() {
     for (start, end) in [(0, 0), (0, NOW), (NOW, 0)] {
-        assert_eq!(range(start, end), Err("missing time range in the query: give both a start and an end time, neither of which may be 0".to_owned()));
+        assert_eq!(
+            range(start, end),
+            Err("missing time range in the query: give both a start and an end time, neither of which may be 0"
+                .to_owned())
+        );
     }
 }
 
@@ -138,7 +142,10 @@ fn an_empty_range_hides_every_later_mistake() {
 fn profile_types_without_a_range_are_those_of_the_last_hour() {
     let selection = check(|checker| checker.profile_types(0, 0)).unwrap().unwrap();
     assert_eq!((selection.range.start().0, selection.range.end().0), (NOW - HOUR, NOW));
-    assert_eq!(invalid(check(|checker| checker.profile_types(0, NOW))), "missing time range in the query: give both a start and an end time, neither of which may be 0");
+    assert_eq!(
+        invalid(check(|checker| checker.profile_types(0, NOW))),
+        "missing time range in the query: give both a start and an end time, neither of which may be 0"
+    );
 }
 
 #[test]
@@ -147,7 +154,10 @@ fn names_come_after_the_range_and_before_the_matchers() {
     let named = || Err(StatusError::invalid_argument("name is required"));
     assert_eq!(invalid(check(|checker| checker.labels(NOW, NOW, &bad, named))), "name is required");
     let named = || Err(StatusError::invalid_argument("name is required"));
-    assert_eq!(invalid(check(|checker| checker.labels(0, 0, &bad, named))), "missing time range in the query: give both a start and an end time, neither of which may be 0");
+    assert_eq!(
+        invalid(check(|checker| checker.labels(0, 0, &bad, named))),
+        "missing time range in the query: give both a start and an end time, neither of which may be 0"
+    );
     assert!(
         invalid(check(|checker| checker.labels(NOW, NOW, &bad, || Ok(()))))
             .starts_with("failed to parse label selector")

@@ -100,7 +100,9 @@ fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError
 fn parts(lists: &[String]) -> Result<Vec<OptionalReportPart>, StatusError> {
     let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
     let invalid = |error: ValueError| {
-        StatusError::invalid_argument(format!("the parameter `include` names a part of the report that does not exist: {error}"))
+        StatusError::invalid_argument(format!(
+            "the parameter `include` names a part of the report that does not exist: {error}"
+        ))
     };
     names.map(|name| OptionalReportPart::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
 }

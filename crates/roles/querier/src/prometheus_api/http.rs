@@ -152,7 +152,10 @@ async fn label_values(
     let call = state.call(&headers, query_string.as_deref(), &[])?;
     let name = labels::unescape(&name);
     if name.is_empty() {
-        return Err(StatusError::invalid_argument("invalid label name: \"\": the label name in the URL is empty. Give one, as in /label/service_name/values").into());
+        return Err(StatusError::invalid_argument(
+            "invalid label name: \"\": the label name in the URL is empty. Give one, as in /label/service_name/values",
+        )
+        .into());
     }
     let request = MetadataQuery::new(&state.querier, &call.params)?;
     let values = labels::values(&state.querier, &call.caller, &request, &name);

@@ -272,7 +272,10 @@ mod tests {
     #[test]
     fn what_cannot_be_said_is_refused() {
         let told = path(&[("__name__", "x")], ProfileFileFormat::Jfr).unwrap_err();
-        assert_eq!(told, "the label `__name__` can be set only for pprof files, but this file has the format jfr: remove the label. For formats that do not record what they measure, such as folded, use `--kind` instead");
+        assert_eq!(
+            told,
+            "the label `__name__` can be set only for pprof files, but this file has the format jfr: remove the label. For formats that do not record what they measure, such as folded, use `--kind` instead"
+        );
     }
 
     #[test]

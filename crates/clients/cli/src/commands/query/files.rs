@@ -77,7 +77,9 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     if let (Some(_), [given, ..]) = (&queries.wanted_type, &types[..])
         && !types.iter().any(|profile_type| is_cpu_profile_type(profile_type))
     {
-        bail!("`go build -pgo` accepts CPU profiles only, but `--type` selects the profile type {given}: omit `--type`, or use `--type cpu`");
+        bail!(
+            "`go build -pgo` accepts CPU profiles only, but `--type` selects the profile type {given}: omit `--type`, or use `--type cpu`"
+        );
     }
     types.retain(|profile_type| is_cpu_profile_type(profile_type));
     let Ok(same_kind) = resolve_profile_types("", &types) else {

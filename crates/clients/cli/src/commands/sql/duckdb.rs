@@ -97,7 +97,11 @@ impl DuckDbInstallation {
         let ended = ended.with_context(|| format!("cannot run {}", self.name()))?;
         // It is not a failure if the reader closes the pipe early, as `| head` does.
         let is_good = ended.success() || ended.signal() == Some(SIGPIPE);
-        ensure!(is_good, "the SQL statement failed: the program that ran it ({}) ended with {ended}. See the output above for any error from DuckDB", self.name());
+        ensure!(
+            is_good,
+            "the SQL statement failed: the program that ran it ({}) ended with {ended}. See the output above for any error from DuckDB",
+            self.name()
+        );
         Ok(())
     }
 

@@ -167,7 +167,10 @@ fn an_unknown_header_is_ignored_unless_it_is_critical() {
     let signer = EcSigner::p256();
     assert_eq!(signer.outcome(json!({"ver": 2, "vendor": {"region": "eu"}}), json!({})), "ok");
     for header in [json!({"ver": 2, "crit": ["ver"]}), json!({"crit": []})] {
-        assert_eq!(signer.outcome(header, json!({})), "the ID token's `crit` header requires a JWT extension that Flamelake does not support: configure the OpenID Connect provider to issue ID tokens without that header");
+        assert_eq!(
+            signer.outcome(header, json!({})),
+            "the ID token's `crit` header requires a JWT extension that Flamelake does not support: configure the OpenID Connect provider to issue ID tokens without that header"
+        );
     }
 }
 
