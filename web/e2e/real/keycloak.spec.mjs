@@ -154,7 +154,7 @@ test('realm roles serve as groups', async ({ context, keycloak, serve }) => {
 
 test('only a verified address serves as a group', async ({ context, serve }) => {
   const server = await serve({ flags: ['--auth.oidc.groups-claim=email'], lines: 'group:ann@example.org team-a query\ngroup:bob@example.org team-a query' });
-  await expectRefusal(context, server, 'bob', 'email_verified is false');
+  await expectRefusal(context, server, 'bob', 'has not verified it');
   await drawn(await signIn(context, server, 'ann'));
 });
 

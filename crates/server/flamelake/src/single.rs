@@ -131,7 +131,7 @@ fn is_same(folder: &Path, canonical: &Path) -> bool {
 fn explain_lock(error: JournalError) -> anyhow::Error {
     match error {
         JournalError::Locked { path } => anyhow::anyhow!(
-            "cannot start: {} is in use by another process, so another server runs on the same storage or write-ahead log. Stop the other server, \
+            "cannot start: {} is in use by another process, so another server runs on the same storage or write-ahead log. Stop that process, \
              give the new server its own `storage.filesystem.dir` and `log.url`, or run both as a cluster with `ring.etcd.endpoints`",
             path.display()
         ),
