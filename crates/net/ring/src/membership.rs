@@ -113,10 +113,10 @@ impl Membership {
     }
 
     /// Publishes values that change while this process runs, so that the other members can read them. An example is the newest catalog
-    /// format that it has seen. The new announcement replaces the previous one.
+    /// format that it has seen. The new state replaces the previous one.
     #[boxed]
-    pub async fn publish_announcement(&self, announcement: &PublishedMemberState) -> Result<(), RingError> {
-        self.registrar.update(|own| own.announcement.clone_from(announcement)).await
+    pub async fn publish_announcement(&self, state: &PublishedMemberState) -> Result<(), RingError> {
+        self.registrar.update(|own| own.announcement.clone_from(state)).await
     }
 
     /// Stops or resumes accepting pushes. Returns the Unix time in milliseconds at which this member became read-only, or `None` if it

@@ -173,13 +173,13 @@ impl RingHandle {
     ///
     /// - A member without a write-ahead log is removed.
     /// - A member whose log is in the bucket is marked, so that another ingester recovers the log at once.
-    /// - A member whose log is on its own disk is removed only with `accept_loss`. Acknowledged profiles that are not in blocks yet are
-    ///   lost.
+    /// - A member whose log is on its own disk is removed only with `accept_profile_loss`. Acknowledged profiles that are not in blocks
+    ///   yet are lost.
     ///
     /// # Errors
-    /// Fails if the member is unknown or alive, if `accept_loss` is required and not set, or if the store is unavailable.
+    /// Fails if the member is unknown or alive, if `accept_profile_loss` is required and not set, or if the store is unavailable.
     #[boxed]
-    pub async fn forget_dead_member(&self, id: &MemberId, accept_loss: bool) -> Result<ForgetMemberOutcome, RingError> {
+    pub async fn forget_dead_member(&self, id: &MemberId, accept_profile_loss: bool) -> Result<ForgetMemberOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| {
             RingError::NotFound(format!("no member of the cluster has the id {id}: `flamelake ring` lists the members"))
@@ -191,7 +191,7 @@ impl RingHandle {
             )));
         }
         if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.is_log_recoverable_by_others()) {
-            return if accept_loss {
+            return if accept_profile_loss {
                 self.abandon_log(&view, id, log_url).await
             } else {
                 Err(local_log_error(id, log_url))

@@ -106,29 +106,29 @@ impl RingSnapshot {
         self.ingesters.neighbours(&self.members, key, count, MemberStatus::accepts_pushes)
     }
 
-    /// Returns up to `count` ingesters that accept pushes for a service, in order of preference. The first ones are the
-    /// `tenant_ingester_count` ingesters that are assigned to the tenant. Their neighbours on the hash ring follow as fallbacks.
+    /// Returns up to `max_results` ingesters that accept pushes for a service, in order of preference. The first ones are the
+    /// `ingesters_per_tenant` ingesters that are assigned to the tenant. Their neighbours on the hash ring follow as fallbacks.
     pub fn ingesters_for_service(
         &self,
         tenant: &TenantId,
         service: &str,
-        tenant_ingester_count: usize,
-        count: usize,
+        ingesters_per_tenant: usize,
+        max_results: usize,
     ) -> Vec<Arc<ClusterMemberRecord>> {
         // If the tenant may use all ingesters, there is no subset to choose. Look up the service directly on the hash ring.
-        if tenant_ingester_count >= self.ingesters.members.len() {
-            return self.ingesters_for_ring_position(HashRingPosition::for_service(tenant, service), count);
+        if ingesters_per_tenant >= self.ingesters.members.len() {
+            return self.ingesters_for_ring_position(HashRingPosition::for_service(tenant, service), max_results);
         }
         let mut members = self.ingesters_for_ring_position(
             HashRingPosition::for_first_ingester_of_tenant(tenant),
-            tenant_ingester_count.max(count),
+            ingesters_per_tenant.max(max_results),
         );
-        let shards = tenant_ingester_count.min(members.len());
+        let shards = ingesters_per_tenant.min(members.len());
         // Sort by a hash of service and ingester (rendezvous hashing). When the tenant gets more ingesters, a service either stays or moves
         // to one of the new ones.
         members[..shards]
             .sort_by_cached_key(|member| HashRingPosition::for_service_and_member(service, member.id.as_str()));
-        members.truncate(count);
+        members.truncate(max_results);
         members
     }
 

@@ -49,15 +49,15 @@ macro_rules! method {
 impl Querier {
     /// Returns the methods of the public query service.
     ///
-    /// `async_queries` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true if the server
-    /// also offers recording rules.
-    pub fn rpc_routes(&self, async_queries: Option<Arc<dyn StacktraceMerger>>, has_recording_rules: bool) -> RpcRouter {
+    /// `async_stacktrace_merger` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true
+    /// if the server also offers recording rules.
+    pub fn rpc_routes(&self, async_stacktrace_merger: Option<Arc<dyn StacktraceMerger>>, has_recording_rules: bool) -> RpcRouter {
         let router = about::rpc(has_recording_rules);
         let router = method!(router, self, "ProfileTypes", profile_types);
         let router = method!(router, self, "LabelNames", label_names);
         let router = method!(router, self, "LabelValues", label_values);
         let router = method!(router, self, "Series", series_labels);
-        let router = stacktraces(router, self.clone(), async_queries.unwrap_or_else(|| Arc::new(self.clone())));
+        let router = stacktraces(router, self.clone(), async_stacktrace_merger.unwrap_or_else(|| Arc::new(self.clone())));
         let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
         let export = in_turn!(self, "SelectMergeProfile", merge_profile);
         let router = router.with_unary_method_returning_protobuf_bytes(

@@ -100,16 +100,16 @@ impl RestoreTargetTenants {
         Ok(TenantSettings(record))
     }
 
-    /// Records that a restore is complete: the tenant `target` was verified to have all profiles of the tenant `source`.
+    /// Records that a restore is complete: `target_tenant` was verified to have all profiles of `source_tenant`.
     #[boxed]
-    pub async fn mark_restore_complete(&self, target: &TenantLife, source: &TenantLife) -> Result<(), StatusError> {
+    pub async fn mark_restore_complete(&self, target_tenant: &TenantLife, source_tenant: &TenantLife) -> Result<(), StatusError> {
         let decide = |state: &State| {
-            let known = state.records.tenants.get(target.tenant.as_str()).filter(|record| record.life == target.number);
+            let known = state.records.tenants.get(target_tenant.tenant.as_str()).filter(|record| record.life == target_tenant.number);
             let Some(mut record) = known.cloned() else { return Ok(Records::default()) };
-            record.origins.entry(source.to_string()).and_modify(|origin| origin.is_complete = true);
-            Ok(one_tenant(&target.tenant, record))
+            record.origins.entry(source_tenant.to_string()).and_modify(|origin| origin.is_complete = true);
+            Ok(one_tenant(&target_tenant.tenant, record))
         };
-        let action = format!("tenant {}: the restore of {source} is complete", target.tenant);
+        let action = format!("tenant {}: the restore of {source_tenant} is complete", target_tenant.tenant);
         self.directory.change(RESTORE_AUTHOR, &action, &decide).await?;
         self.directory.write_version_marker().await
     }
@@ -122,14 +122,14 @@ impl RestoreTargetTenants {
         self.directory.clock.sleep((POLL_INTERVAL + READING_TIME).saturating_sub(age)).await;
     }
 
-    /// Returns a [`RestoredProfilesRecorder`] for the tenant `target`. It records which profiles were restored, so that they are not billed
+    /// Returns a [`RestoredProfilesRecorder`] for `target_tenant`. It records which profiles were restored, so that they are not billed
     /// as newly pushed profiles.
     pub fn restored_profiles_recorder(
         &self,
-        target: TenantLife,
+        target_tenant: TenantLife,
         catalog: Arc<CatalogStore>,
     ) -> RestoredProfilesRecorder {
-        RestoredProfilesRecorder::new(Arc::clone(&self.directory), catalog, target)
+        RestoredProfilesRecorder::new(Arc::clone(&self.directory), catalog, target_tenant)
     }
 }
 

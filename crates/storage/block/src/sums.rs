@@ -167,7 +167,7 @@ impl BucketedTimeRange {
     pub fn plan_profile_totals_reads(
         self,
         partition: &PartitionMeta,
-        may_combine_processes: bool,
+        may_use_pooled_totals: bool,
     ) -> (Option<ProfileTotalsReadPlan>, ProfileTotalsReadPlan) {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
@@ -187,7 +187,7 @@ impl BucketedTimeRange {
         };
         let (first_ms, last_ms) = time_range_ms(partition);
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
-        let pools = (may_combine_processes && is_long).then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
+        let pools = (may_use_pooled_totals && is_long).then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
         let others = match pools {
             Some(_) if stored().all(|section| section.0 != ProfileTotalsSectionKind::Unpooled) => {
                 Some(ProfileTotalsReadPlan::default())

@@ -84,27 +84,27 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records which blocks meet `condition` now, and returns how long each of them has met it. Pass the ids of these blocks as the keys of
-    /// `is_sudden_by_block`. The grace period of every other block is reset.
+    /// Records which blocks are due for cleanup for `reason` now, and returns how long each of them has been due. Pass their ids as the
+    /// keys of `became_due_suddenly_by_block`. The grace period of every other block is reset.
     ///
-    /// A value in that map is true if the block met the condition suddenly instead of by ageing, for example because the retention was
+    /// A value in that map is true if the block became due suddenly instead of by ageing, for example because the retention was
     /// lowered. It is stored as [`GracePeriodProgress::is_sudden`] when the block's grace period begins.
     #[boxed]
     pub async fn advance_grace_periods(
         &self,
         tenant: &TenantId,
-        condition: GracePeriodCondition,
-        is_sudden_by_block: BTreeMap<Ulid, bool>,
+        reason: GracePeriodCondition,
+        became_due_suddenly_by_block: BTreeMap<Ulid, bool>,
         grace_period: Duration,
     ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
-        let key = condition.key(tenant);
-        let known = self.inner.countdowns.lock().get(&(tenant.clone(), condition)).cloned();
+        let key = reason.key(tenant);
+        let known = self.inner.countdowns.lock().get(&(tenant.clone(), reason)).cloned();
         let mut countdown = match known {
             Some(countdown) => countdown,
             None => self.read_countdown(&key).await?,
         };
         let now = self.inner.clock.monotonic();
-        countdown.advance(is_sudden_by_block, now);
+        countdown.advance(became_due_suddenly_by_block, now);
         if countdown.is_save_due(now, grace_period) {
             match self.save_countdown(&key, &countdown.blocks).await {
                 Ok(()) => countdown.saved_at = Some(now),
@@ -120,7 +120,7 @@ impl CatalogStore {
             }
         }
         let waits = countdown.blocks.clone();
-        self.inner.countdowns.lock().insert((tenant.clone(), condition), countdown);
+        self.inner.countdowns.lock().insert((tenant.clone(), reason), countdown);
         Ok(waits)
     }
 
@@ -138,9 +138,9 @@ impl CatalogStore {
 
     /// Whether the caller should call [`advance_grace_periods`](Self::advance_grace_periods) again soon. That is the case while a block's
     /// grace period is running, or while the progress saved in the bucket is outdated.
-    pub fn has_pending_grace_periods(&self, tenant: &TenantId, condition: GracePeriodCondition) -> bool {
+    pub fn has_pending_grace_periods(&self, tenant: &TenantId, reason: GracePeriodCondition) -> bool {
         let countdowns = self.inner.countdowns.lock();
-        let countdown = countdowns.get(&(tenant.clone(), condition));
+        let countdown = countdowns.get(&(tenant.clone(), reason));
         countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
     }
 

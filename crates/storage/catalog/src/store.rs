@@ -65,16 +65,16 @@ impl CatalogStore {
 
     /// Allows this store to upgrade catalogs to later storage formats.
     ///
-    /// `get_common_format` returns the highest format that all processes of the cluster can read. It returns `None` while the list of
-    /// processes may be incomplete. `announce_stored_format` is called whenever a catalog has a higher format than any seen before.
+    /// `get_format_readable_by_all` returns the highest format that all processes of the cluster can read. It returns `None` while
+    /// the list of processes may be incomplete. `announce_stored_format` is called whenever a catalog has a higher format than seen before.
     #[must_use]
     pub fn with_cluster_format_callbacks(
         self,
-        get_common_format: impl Fn() -> Option<u32> + Send + Sync + 'static,
+        get_format_readable_by_all: impl Fn() -> Option<u32> + Send + Sync + 'static,
         announce_stored_format: impl Fn(u32) + Send + Sync + 'static,
     ) -> Self {
         self.inner.upgrade.set_members(ClusterFormats {
-            common_format: Box::new(get_common_format),
+            common_format: Box::new(get_format_readable_by_all),
             announce: Box::new(announce_stored_format),
         });
         self

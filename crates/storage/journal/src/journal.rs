@@ -181,16 +181,16 @@ impl Journal {
         self.append_with_attachment(entry, None).await
     }
 
-    /// Like [`append`](Self::append). The attachment is passed to [`DurableEntrySink::apply`] with the entry, or dropped if the entry is
-    /// not applied.
+    /// Like [`append`](Self::append). `decoded_payload` is passed to [`DurableEntrySink::apply`] with the entry, or dropped if
+    /// the entry is not applied.
     pub async fn append_with_attachment(
         &self,
         entry: JournalEntry,
-        attachment: Option<InMemoryEntryAttachment>,
+        decoded_payload: Option<InMemoryEntryAttachment>,
     ) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
-        let done = self.enqueue(entry, attachment)?;
+        let done = self.enqueue(entry, decoded_payload)?;
         let result = done.await.unwrap_or(Err(JournalError::Closed));
         let taken = clock.monotonic().saturating_sub(started);
         self.shared.store.metrics().append_seconds.observe(taken.as_secs_f64());
@@ -253,10 +253,10 @@ impl Journal {
         self.shared.uncovered.lock().bytes()
     }
 
-    /// Returns, for each log, the last segment that must be flushed to blocks so that at most `keep_bytes` of log data
+    /// Returns, for each log, the last segment that must be flushed to blocks so that at most `max_unflushed_bytes` of log data
     /// remain. The map is empty if no more than that remains already.
-    pub fn last_segment_to_flush_per_log(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
-        self.shared.uncovered.lock().oldest(keep_bytes)
+    pub fn last_segment_to_flush_per_log(&self, max_unflushed_bytes: u64) -> BTreeMap<String, u64> {
+        self.shared.uncovered.lock().oldest(max_unflushed_bytes)
     }
 
     /// Deletes the segments of the current log up to and including the number `last_seq`. Their rows must already be in blocks, for every

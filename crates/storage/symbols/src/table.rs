@@ -90,14 +90,14 @@ impl SymbolTable {
         Self { rows, index: Index::default(), scratch: Scratch::default() }
     }
 
-    /// Interns all symbols of one encoded profile (`frame`), and sets `table_stack_ids[i]` to the table's id for the profile's stack `i`.
+    /// Interns all symbols of `encoded_profile`, and sets `table_stack_ids[i]` to the table's id for the profile's stack `i`.
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern_profile_symbols(&mut self, frame: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
-        self.scratch.start(frame);
-        self.intern_locations(frame);
+    pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
+        self.scratch.start(encoded_profile);
+        self.intern_locations(encoded_profile);
         table_stack_ids.clear();
-        table_stack_ids.reserve(frame.stack_ends.len());
-        self.intern_stacks(frame, table_stack_ids);
+        table_stack_ids.reserve(encoded_profile.stack_ends.len());
+        self.intern_stacks(encoded_profile, table_stack_ids);
     }
 
     /// Returns an immutable view of the current table. This is cheap because chunks are shared, and the view never blocks the writer.

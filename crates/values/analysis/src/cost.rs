@@ -19,10 +19,10 @@ pub struct SampleCost {
 }
 
 impl SampleCost {
-    /// Creates a cost from `sum`, the sum of stored sample values. `profile_weight` is the factor that converts this sum to a rate or an
+    /// Creates a cost from `sample_sum`, the sum of stored sample values. `multiplier` is the factor that converts this sum to a rate or an
     /// average, such as cores.
-    pub fn from_sum_and_weight(sum: i64, profile_weight: f64) -> Self {
-        Self { sum, value: sum as f64 * profile_weight }
+    pub fn from_sum_and_weight(sample_sum: i64, multiplier: f64) -> Self {
+        Self { sum: sample_sum, value: sample_sum as f64 * multiplier }
     }
 
     /// Whether the samples cost nothing.

@@ -249,6 +249,7 @@ impl ReleaseVerdict {
 /// The verdict on a release in one environment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "EnvironmentVerdict")]
 pub struct EnvironmentVerdict {
     /// The name of the environment: the values of the labels that identify it, joined by `/`. It can be empty.
     pub name: String,

@@ -64,18 +64,18 @@ impl Prices {
     }
 
     /// Creates a yearly cost from an amount in the currency of these prices, and formats it for display.
-    pub fn to_yearly_cost(&self, amount_per_year: f64) -> YearlyCost {
-        let text = match amount_per_year.abs() {
+    pub fn to_yearly_cost(&self, money_per_year: f64) -> YearlyCost {
+        let text = match money_per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
             amount => {
                 format!(
                     "{}{}",
-                    if amount_per_year < 0.0 { "-" } else { "" },
+                    if money_per_year < 0.0 { "-" } else { "" },
                     self.with_currency(&format_amount(amount))
                 )
             }
         };
-        YearlyCost { per_year: amount_per_year, text }
+        YearlyCost { per_year: money_per_year, text }
     }
 
     /// Returns the sentence that states the assumed prices. It must be shown with every cost. Empty if nothing has a price.

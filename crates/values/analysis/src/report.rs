@@ -231,6 +231,7 @@ impl std::fmt::Display for SourceFileLine {
 
 /// The cost of one line of a function.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LineRow")]
 pub struct LineRow {
     /// The file and the line.
     #[serde(flatten)]
@@ -305,6 +306,7 @@ pub struct ScaledFlameGraph {
 /// The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "Flamebearer")]
 pub struct Flamebearer {
     /// The names that the bars refer to.
     pub names: Vec<String>,

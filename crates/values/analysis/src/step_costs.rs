@@ -85,32 +85,33 @@ impl CostsByTimeStep {
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Fills in the self and total time series of the function in `row`. Each point is the value of `series`, which covers all selected
-    /// profiles, times the function's share of the samples. If `should_fill_total_sums` is true, `row.total_sums` is filled in too.
+    /// Fills in the self and total time series of the function in `row`. Each point is the value of `series_of_all_profiles`, which covers
+    /// all selected profiles, times the function's share of the samples. If `should_include_sample_sums` is true, `row.total_sums` is
+    /// filled in too.
     ///
-    /// The share is computed over a moving window of `window_steps` time steps. See
+    /// The share is computed over a moving window of `smoothing_window_steps` time steps. See
     /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
     pub fn fill_function_series(
         &self,
         row: &mut FunctionRow,
-        series: &[Option<f64>],
-        should_fill_total_sums: bool,
-        window_steps: usize,
+        series_of_all_profiles: &[Option<f64>],
+        should_include_sample_sums: bool,
+        smoothing_window_steps: usize,
     ) {
         let zeros = || vec![SelfAndTotalCost::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
-        let all = add_rounds(self.all.iter().copied(), window_steps);
+        let all = add_rounds(self.all.iter().copied(), smoothing_window_steps);
         row.self_series = scale_series_by_share(
-            series,
-            add_rounds(costs.iter().map(|costs| costs.own), window_steps).into_iter(),
+            series_of_all_profiles,
+            add_rounds(costs.iter().map(|costs| costs.own), smoothing_window_steps).into_iter(),
             &all,
         );
         row.total_series = scale_series_by_share(
-            series,
-            add_rounds(costs.iter().map(|costs| costs.total), window_steps).into_iter(),
+            series_of_all_profiles,
+            add_rounds(costs.iter().map(|costs| costs.total), smoothing_window_steps).into_iter(),
             &all,
         );
-        if should_fill_total_sums {
+        if should_include_sample_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
         }

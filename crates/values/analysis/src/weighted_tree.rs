@@ -95,8 +95,8 @@ impl WeightedTree {
 }
 
 /// Lays out the result of [`WeightedTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
-pub fn tree_to_flame_graph(tree: &Tree, value_per_integer: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
-    tree_view_to_flame_graph(&tree.view(max_nodes), value_per_integer)
+pub fn tree_to_flame_graph(tree: &Tree, tree_value_scale_factor: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
+    tree_view_to_flame_graph(&tree.view(max_nodes), tree_value_scale_factor)
 }
 
 /// Lays out an already truncated call tree as a flame graph. `scale` is the factor that converts the tree's integers to a rate or an
@@ -107,14 +107,14 @@ pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledFlameG
 }
 
 /// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
-/// weight. The integers are small enough to multiply values up to `sample_sum_max` without overflow. Returns `None` if rounding would then
-/// change a weight by more than 0.05 %.
-pub fn to_integer_weights(fractional_weights: &[f64], sample_sum_max: i64) -> Option<(Vec<i64>, f64)> {
+/// weight. The integers are small enough to multiply values up to `largest_value_to_multiply` without overflow. Returns `None` if rounding
+/// would then change a weight by more than 0.05 %.
+pub fn to_integer_weights(fractional_weights: &[f64], largest_value_to_multiply: i64) -> Option<(Vec<i64>, f64)> {
     if let [only] = fractional_weights {
         return Some((vec![1], *only));
     }
     let scale =
-        fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64 / (i64::MAX / 4) as f64;
+        fractional_weights.iter().copied().reduce(f64::max)? * largest_value_to_multiply.max(1) as f64 / (i64::MAX / 4) as f64;
     let weight =
         |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
     Some((fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale))

@@ -120,9 +120,9 @@ pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, push: Consecutive
     }
 }
 
-/// Returns the index of the summary that includes the push at `time_ms`. The summaries must already be sorted and merged.
-pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], time_ms: i64) -> usize {
-    summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
+/// Returns the index of the summary that includes the push at `push_time_ms`. The summaries must already be sorted and merged.
+pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
+    summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
 }
 
 /// The sums of one process's sample values, for one combination of group-by label values. There is one sum for each run of consecutive

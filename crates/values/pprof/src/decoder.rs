@@ -150,9 +150,9 @@ impl ProfileDecoder {
 
     /// Replaces the frames from [`Self::list_script_frames`] with their source-mapped originals.
     /// Entries that are `None` stay unchanged.
-    pub fn replace_script_frames(&mut self, originals: &[Option<ScriptFrame>]) {
+    pub fn replace_script_frames(&mut self, source_mapped_frames: &[Option<ScriptFrame>]) {
         let message = message(&self.inflater, self.tables.as_ref());
-        crate::script_frames::replace(&mut self.profile, message, &mut self.rewritten, originals);
+        crate::script_frames::replace(&mut self.profile, message, &mut self.rewritten, source_mapped_frames);
     }
 
     /// Removes type parameters from the names of generic Go functions, and repairs truncated stacks. Call it only for [`Language::Go`].

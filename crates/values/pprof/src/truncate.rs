@@ -144,19 +144,19 @@ impl PprofBuilder {
     /// Applies a query's node limit to a profile that was merged from partial results which were already truncated. The cut-off end of each
     /// stack becomes a location named `other`.
     ///
-    /// `expected` describes the flame graph that decided where the partial results were truncated. Returns `false`, and changes nothing, if
+    /// `flame_graph` summarises the graph that decided where the partial results were truncated. Returns `false`, and changes nothing, if
     /// the samples do not match it. That happens if the flame graph was built from other samples, or if some samples are negative or have
     /// no function.
     #[must_use]
-    pub fn try_finish_truncation(&mut self, expected: ExpectedTruncationResult) -> bool {
+    pub fn try_finish_truncation(&mut self, flame_graph: ExpectedTruncationResult) -> bool {
         let paths = Paths::of(self);
-        let nodes = paths.totals[1..].iter().filter(|total| **total >= expected.threshold).count();
+        let nodes = paths.totals[1..].iter().filter(|total| **total >= flame_graph.threshold).count();
         let is_named = (0..self.locations.len() as u32).all(|at| {
             !self.location_lines(at).is_empty() || self.is_truncation_marker(self.locations[at as usize].mapping)
         });
-        let is_same = is_named && expected == ExpectedTruncationResult { total: paths.totals[0], nodes, ..expected };
+        let is_same = is_named && flame_graph == ExpectedTruncationResult { total: paths.totals[0], nodes, ..flame_graph };
         if is_same {
-            self.keep(paths, expected.threshold);
+            self.keep(paths, flame_graph.threshold);
         }
         is_same
     }

@@ -24,14 +24,14 @@ impl PprofBuilder {
 /// Returns `false` and leaves the bytes unchanged in these cases, in which the caller must use a [`PprofBuilder`] instead:
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
-/// - `requires_function_names` is set and a location has no function.
+/// - `reject_unsymbolised_locations` is set and a location has no function.
 pub fn try_append_pprof_metadata(
     encoded: &mut Vec<u8>,
-    requires_function_names: bool,
+    reject_unsymbolised_locations: bool,
     metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
 ) -> bool {
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) =
-        read_top_level(encoded, requires_function_names)
+        read_top_level(encoded, reject_unsymbolised_locations)
     else {
         return false;
     };

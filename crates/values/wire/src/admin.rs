@@ -284,6 +284,7 @@ pub struct RefusedSenderList {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "RefusedSender")]
 pub struct RefusedSender {
     #[serde(flatten)]
     pub sender: RefusedSenderKey,

@@ -29,10 +29,10 @@ pub struct RefusalList<R = String> {
 
 /// A record of pushed profiles that the server refused, dropped or changed, with the time and the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Refusal<R = String> {
+pub struct Refusal<Reason = String> {
     pub time_ms: i64,
     /// The reason, as in the metric `flamelake_discarded_profiles_total`.
-    pub reason: R,
+    pub reason: Reason,
     pub service_name: String,
     pub profiles: u64,
     pub bytes: u64,

@@ -14,8 +14,8 @@ impl Querier {
     /// Sets where to load the rules with which tenants declare a function to be their own code or a library. Stack filters apply these
     /// rules instead of the automatic classification.
     #[must_use]
-    pub fn with_own_code_rules(self, corrections: Arc<dyn OwnCodeRuleStore>) -> Self {
-        Self { own_code: Some(corrections), ..self }
+    pub fn with_own_code_rules(self, rule_store: Arc<dyn OwnCodeRuleStore>) -> Self {
+        Self { own_code: Some(rule_store), ..self }
     }
 
     /// Returns each tenant's rules that declare functions of the selected services to be its own code or libraries. The result is empty if

@@ -159,13 +159,13 @@ impl BlockReader {
     }
 
     /// Like [`plan_sample_fetch`](Self::plan_sample_fetch), but for a query that reads precomputed sums of whole services. Such a query
-    /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `intervals`. The samples of individual series
-    /// are fetched only for the times that these sums do not cover.
+    /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `bucketed_range`. The samples of
+    /// individual series are fetched only for the times that these sums do not cover.
     #[boxed]
     pub async fn plan_service_rollup_fetch(
         &self,
         series_by_partition: &[(u16, &[u32])],
-        intervals: BucketedTimeRange,
+        bucketed_range: BucketedTimeRange,
     ) -> Result<SampleFetchPlan, ReadError> {
         let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
         for &(part, series) in series_by_partition.iter().filter(|(_, series)| !series.is_empty()) {
@@ -173,7 +173,7 @@ impl BlockReader {
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
             let mut left = room;
-            for cell in intervals.intervals_overlapping_partition(self.partition(part)?) {
+            for cell in bucketed_range.intervals_overlapping_partition(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
                     self,

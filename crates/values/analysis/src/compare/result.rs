@@ -101,6 +101,7 @@ pub struct FunctionCostChange {
 
 /// A function that could not be tested because there are too few profiles.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "UntestedFunction")]
 pub struct UntestedFunction {
     /// Name of the function.
     pub function: String,

@@ -203,9 +203,9 @@ impl ComparisonTable {
         sums.into_iter().map(|sums| sums.map(|sum| sum / WHOLE * self.totals[side])).collect()
     }
 
-    /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `process_running_ms` is the total running time of
-    /// the processes in the row.
-    pub fn add_row(&mut self, row: ComparisonRowScope, call_trees: &[CallTreeSet], process_running_ms: i64) {
+    /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `total_process_uptime_ms` is the total running
+    /// time of the processes in the row.
+    pub fn add_row(&mut self, row: ComparisonRowScope, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
         let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
@@ -222,7 +222,7 @@ impl ComparisonTable {
             for (sums, (_, costs)) in self.add_up(&tested, &values, |_| true).into_iter().zip(&mut self.functions) {
                 (0..2).for_each(|by| costs[by].rows.iter_mut().for_each(|rows| rows.push(sums[by] / sample)));
             }
-            self.rows.push((row, column, process_running_ms));
+            self.rows.push((row, column, total_process_uptime_ms));
         }
         self.tested = Some(tested);
     }

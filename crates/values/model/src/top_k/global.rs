@@ -22,16 +22,16 @@ const MARGIN_SHARE: i64 = 8;
 /// Maximum memory, in bytes, of a list of call paths that the querier sends to the servers in a request.
 const LIST_BYTES_MAX: usize = 16 << 20;
 
-/// The heaviest nodes of the sum of all servers' trees, with their exact values. `SIDES` is 1 for a flame graph, and 2 for a diff, where
-/// each node has values for both compared profiles.
+/// The heaviest nodes of the sum of all servers' trees, with their exact values. `PROFILE_COUNT` is 1 for a flame graph, and 2 for a diff,
+/// where each node has values for both compared profiles.
 #[derive(Clone, Debug)]
-pub struct GlobalTopKTree<const SIDES: usize>(ShownNodes<SIDES>);
+pub struct GlobalTopKTree<const PROFILE_COUNT: usize>(ShownNodes<PROFILE_COUNT>);
 
 /// The outcome of one round of requests in the search for the heaviest nodes across all servers.
 #[derive(Clone, Debug)]
-pub enum TopKSearchOutcome<const SIDES: usize> {
+pub enum TopKSearchOutcome<const PROFILE_COUNT: usize> {
     /// The heaviest nodes are known exactly.
-    Exact(GlobalTopKTree<SIDES>),
+    Exact(GlobalTopKTree<PROFILE_COUNT>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
     NeedsAnotherRound(HeaviestNodesRequest),
     /// The heaviest nodes cannot be determined from truncated trees. The querier must repeat the query and request the complete trees.
@@ -75,7 +75,7 @@ impl GlobalTopKTree<2> {
     }
 }
 
-impl<const SIDES: usize> GlobalTopKTree<SIDES> {
+impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
     /// Number of nodes, excluding the root.
     pub fn node_count(&self) -> usize {
         self.0.nodes().len() - 1
@@ -84,10 +84,10 @@ impl<const SIDES: usize> GlobalTopKTree<SIDES> {
     /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not
     /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
     pub fn find(
-        tree_set_per_profile: [CallTreeSet; SIDES],
+        tree_set_per_profile: [CallTreeSet; PROFILE_COUNT],
         max_nodes: usize,
         requested_nodes: &HeaviestNodesRequest,
-    ) -> TopKSearchOutcome<SIDES> {
+    ) -> TopKSearchOutcome<PROFILE_COUNT> {
         let trees = tree_set_per_profile.map(CallTreeSet::into_trees);
         if let [side] = &trees[..]
             && let [tree] = &side[..]
@@ -105,14 +105,14 @@ impl<const SIDES: usize> GlobalTopKTree<SIDES> {
         search.next_demand(requested_nodes, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 
-    fn verdict(shown: Option<ShownNodes<SIDES>>) -> TopKSearchOutcome<SIDES> {
+    fn verdict(shown: Option<ShownNodes<PROFILE_COUNT>>) -> TopKSearchOutcome<PROFILE_COUNT> {
         shown.map(Self).map_or(TopKSearchOutcome::NeedsWholeTrees, TopKSearchOutcome::Exact)
     }
 }
 
 /// The state of a search for the heaviest nodes. The trees are merged from the root down, but only as far as the nodes that may be shown.
-struct Search<'a, const SIDES: usize> {
-    merge: LazyMerge<'a, SIDES>,
+struct Search<'a, const PROFILE_COUNT: usize> {
+    merge: LazyMerge<'a, PROFILE_COUNT>,
     /// The nodes that the search has selected so far, the heaviest first. Their children have already been merged.
     taken: Vec<u32>,
     /// The number of nodes in `taken` whose total is large enough for the flame graph to show them.
@@ -122,10 +122,10 @@ struct Search<'a, const SIDES: usize> {
     cut: i64,
 }
 
-impl<'a, const SIDES: usize> Search<'a, SIDES> {
+impl<'a, const PROFILE_COUNT: usize> Search<'a, PROFILE_COUNT> {
     /// Runs the search for the heaviest nodes. Returns `None` if merging the complete trees would be cheaper. That happens if very many
     /// nodes have equal totals or the same parent.
-    fn run(merge: LazyMerge<'a, SIDES>, max_nodes: usize) -> Option<Self> {
+    fn run(merge: LazyMerge<'a, PROFILE_COUNT>, max_nodes: usize) -> Option<Self> {
         let mut search = Self { merge, taken: Vec::new(), shown: 0, cut: 1 };
         search.take_heaviest(max_nodes)?;
         search.take_candidates(max_nodes)?;
@@ -136,7 +136,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     /// in `cut`, as the threshold for being shown in the flame graph.
     fn take_heaviest(&mut self, max_nodes: usize) -> Option<()> {
         // In a diff, the root counts towards `max_nodes`, so one node fewer is selected below it (docs/compatibility/query.md#differences).
-        let wanted = max_nodes - usize::from(SIDES > 1);
+        let wanted = max_nodes - usize::from(PROFILE_COUNT > 1);
         if wanted == 0 {
             self.cut = self.merge.nodes[0].weight().max(1);
         }
@@ -191,10 +191,10 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
 
     /// Copies the shown nodes in the order in which they are drawn, so that drawing reads memory sequentially. Returns `None` if two
     /// siblings have the same name, which happens only if an input tree is malformed.
-    fn copy_shown(&self) -> Option<ShownNodes<SIDES>> {
+    fn copy_shown(&self) -> Option<ShownNodes<PROFILE_COUNT>> {
         let Self { merge, shown, cut, .. } = self;
-        let copy = |node: &Node<SIDES>| ShownNode::new(node.name, node.values, node.totals);
-        let text = |node: &&Node<SIDES>| merge.names[node.name as usize];
+        let copy = |node: &Node<PROFILE_COUNT>| ShownNode::new(node.name, node.values, node.totals);
+        let text = |node: &&Node<PROFILE_COUNT>| merge.names[node.name as usize];
         let root = &merge.nodes[0];
         let mut nodes = Vec::with_capacity(shown + 1);
         let mut open = vec![(0, root)];
@@ -221,7 +221,7 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
     /// A node that no server sent may also be almost heavy enough to be shown. In that case, the request also lowers `floor`, the total
     /// above which a server must send every node. For example, with 5 servers and a smallest shown total of 100, `floor` becomes at most
     /// 10. A node that all servers omit then has a total of at most 50.
-    fn next_demand(&self, before: &HeaviestNodesRequest, local_lists: i64) -> TopKSearchOutcome<SIDES> {
+    fn next_demand(&self, before: &HeaviestNodesRequest, local_lists: i64) -> TopKSearchOutcome<PROFILE_COUNT> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
         let listed = LocalTopKTree::from_merge(&self.merge, &self.taken, 0).into_list();
