@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use flamelake_analysis::report::LineRow;
+use flamelake_analysis::report::SourceLineCost;
 use flamelake_config::read_text;
 
 /// Number of source lines to search for a function's declaration. The search begins at the start line that the profile states, which may be
@@ -16,7 +16,7 @@ const FOLDERS_MAX: usize = 100_000;
 
 /// Reads the source file of `function` and returns its lines. `rows` holds the function's cost for each source line, and also the name of
 /// the file. The error is a sentence that tells the user why the source cannot be shown.
-pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Result<Vec<String>, String> {
+pub(crate) fn read_source(folder: &Path, function: &str, rows: &[SourceLineCost]) -> Result<Vec<String>, String> {
     let class = class_path(function);
     let Some(last) = rows.last().filter(|row| row.place.line > 0 && (!row.place.file.is_empty() || class.is_some()))
     else {
@@ -125,7 +125,7 @@ fn find_class(root: &Path, class: &str) -> Vec<PathBuf> {
 }
 
 /// Checks that a source file matches the lines in the profile. Returns the reason if it does not.
-fn find_mismatch(lines: &[String], function: &str, rows: &[LineRow]) -> Option<String> {
+fn find_mismatch(lines: &[String], function: &str, rows: &[SourceLineCost]) -> Option<String> {
     for number in rows.iter().map(|row| row.place.line).filter(|line| *line > 0) {
         match lines.get(number as usize - 1).map(|line| line.trim()) {
             None => return Some(format!("it ends before line {number}")),
@@ -173,7 +173,10 @@ mod tests {
         write(root.path().join("shop/src/main/java/com/acme/Cart.java"), "class Cart {\n  void add() { work(); }\n}\n");
         write(root.path().join("libs/price/price.go"), "package price\nfunc Of() { work() }\n");
         let read = |function, file: &str| {
-            let row = LineRow { place: SourceFileLine { file: file.to_owned(), line: 2 }, ..LineRow::default() };
+            let row = SourceLineCost {
+                place: SourceFileLine { file: file.to_owned(), line: 2 },
+                ..SourceLineCost::default()
+            };
             read_source(root.path(), function, &[row]).map(|lines| lines[0].clone())
         };
         for (function, file) in [("com/acme/Cart.add", ""), ("com.acme.Cart$Item.add(int)", "Cart.java")] {
@@ -205,8 +208,11 @@ mod tests {
             std::fs::write(path, "package cart\r\n\r\nfunc Add() {\r\n\twork()\r\n}\r\n").unwrap();
         }
         let read = |file: &str, start_line, line| {
-            let row =
-                LineRow { place: SourceFileLine { file: file.to_owned(), line }, start_line, ..LineRow::default() };
+            let row = SourceLineCost {
+                place: SourceFileLine { file: file.to_owned(), line },
+                start_line,
+                ..SourceLineCost::default()
+            };
             read_source(&checkout.join("cart"), "shop/cart.Add", &[row])
         };
         for file in ["/build/shop/cart/cart.go", r"C:\src\cart\cart.go", "./cart.go"] {

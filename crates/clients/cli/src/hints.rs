@@ -6,7 +6,7 @@ use flamelake_client::Client;
 use flamelake_client::overview::format_reason_for_empty_result;
 use flamelake_client::query::{QueryClient, fetch_time_range_limits};
 use flamelake_client::readings::CostReportRequest;
-use flamelake_client::selector::{find_misplaced_service_names, selected_service_names};
+use flamelake_client::selector::{guess_intended_service_names, selected_service_names};
 use flamelake_config::find_most_similar;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
 use flamelake_runtime::clock::SystemClock;
@@ -95,7 +95,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     if let Some(last) = describe_last_run(queries).await {
         text += &format!("; {last}");
     }
-    for service in find_misplaced_service_names(&queries.selector) {
+    for service in guess_intended_service_names(&queries.selector) {
         if then.contains(&service) || lately.contains(&service) {
             text += &format!("; {service} is a service: write service_name={service:?}");
         }

@@ -24,9 +24,9 @@ pub async fn compare_profile_selections(
     candidate: &QueryClient,
     options: &ProfileComparisonOptions,
 ) -> anyhow::Result<Option<(Vec<String>, Comparison)>> {
-    let mut types = candidate.resolve_wanted_profile_types().await?;
+    let mut types = candidate.find_profile_types_for_query().await?;
     if types.is_empty() {
-        types = baseline.resolve_wanted_profile_types().await?;
+        types = baseline.find_profile_types_for_query().await?;
     }
     let Some(kind) = group_types_by_measurement(&types).pop() else { return Ok(None) };
     // Send the name of the measurement, such as `cpu`, instead of a profile type ID. The baseline and the candidate may store the same

@@ -152,7 +152,7 @@ impl QueryClient {
     /// thing. Without `wanted_type`, the result is CPU time, or the only measurement that the profiles have. The list is empty if no
     /// profiles are selected.
     #[boxed]
-    pub async fn resolve_wanted_profile_types(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn find_profile_types_for_query(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
         let types = if is_full_profile_type_id(name) { Vec::new() } else { self.profile_types_of_selector().await? };
         let all = types.join("\n  ");
@@ -176,7 +176,7 @@ impl QueryClient {
     /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.
     #[boxed]
     pub async fn resolve_single_profile_type(&self) -> anyhow::Result<Option<String>> {
-        let mut types = self.resolve_wanted_profile_types().await?;
+        let mut types = self.find_profile_types_for_query().await?;
         if types.len() > 1 {
             return Err(UsageError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
         }
@@ -202,7 +202,7 @@ impl QueryClient {
             self.joined_report(request, pieces).await?
         };
         if report.profile_types.is_empty() {
-            self.resolve_wanted_profile_types().await?;
+            self.find_profile_types_for_query().await?;
         }
         Ok(report)
     }
@@ -213,7 +213,7 @@ impl QueryClient {
                 // The server rejected the request, perhaps because of the profile type. Resolve the type on the client too. If that fails,
                 // return the client's error, because it names the command-line flag to use.
                 let about_type =
-                    self.resolve_wanted_profile_types().await.err().filter(anyhow::Error::is::<UsageError>);
+                    self.find_profile_types_for_query().await.err().filter(anyhow::Error::is::<UsageError>);
                 Err(about_type.unwrap_or_else(|| UsageError(message).into()))
             }
             other => Ok(other?),
@@ -229,7 +229,7 @@ impl QueryClient {
         if complete.profile_type.is_empty() {
             // Choose the default profile type here, once. The time range is split into several requests, and the server could choose a
             // different type for each.
-            let kind = group_types_by_measurement(&self.resolve_wanted_profile_types().await?).pop();
+            let kind = group_types_by_measurement(&self.find_profile_types_for_query().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
         }
         if complete.include.contains(&OptionalReportPart::Series)
@@ -251,7 +251,7 @@ impl QueryClient {
         if self.wanted_type.is_none() {
             return Ok(Some(self.selector.clone()));
         }
-        let types = self.resolve_wanted_profile_types().await?;
+        let types = self.find_profile_types_for_query().await?;
         Ok((!types.is_empty()).then(|| with_types(&self.selector, &types)))
     }
 
@@ -325,7 +325,7 @@ impl QueryClient {
         is_regex: bool,
         limit: usize,
     ) -> anyhow::Result<FunctionSearchResponse> {
-        let types = if self.wanted_type.is_some() { self.resolve_wanted_profile_types().await? } else { Vec::new() };
+        let types = if self.wanted_type.is_some() { self.find_profile_types_for_query().await? } else { Vec::new() };
         let mut found = FunctionSearchResponse::default();
         for range in self.split_range_by_max_query_length()? {
             let search = FunctionSearch { text: name_pattern, is_regex, limit, selector: &self.selector, range };
@@ -354,7 +354,7 @@ impl QueryClient {
     /// Returns the merged profile as pprof, including the time and duration of the merged profiles. For servers that cannot return pprof
     /// from the stack trace query, it falls back to `SelectMergeProfile`.
     #[boxed]
-    pub async fn fetch_pprof_with_duration(&self, profile_type: &str) -> anyhow::Result<Bytes> {
+    pub async fn fetch_pprof_including_time_metadata(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         if !self.stacks.is_empty() {
             return self.filtered_pprof(profile_type).await;
         }

@@ -123,7 +123,7 @@ pub fn selected_service_names(selector: &str) -> Vec<String> {
 
 /// Lists the values in a selector that the user probably meant as `service_name`. For example, it returns `shop` for `shop{pod="a"}` and
 /// for `service=shop`.
-pub fn find_misplaced_service_names(selector: &str) -> Vec<String> {
+pub fn guess_intended_service_names(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let is_meant =
         |one: &&Matcher| [label_name::NAME, "service", "app"].contains(&one.name()) && one.op() == MatchOp::Equal;
@@ -173,6 +173,6 @@ mod tests {
         assert_eq!(of(r#"{pod="a"}"#), r#"{service_name="shop",version="2",pod="a"}"#);
         assert!(override_label_matchers("{", "{}").is_err());
         assert_eq!(selected_service_names(r#"{service_name="a", x="y", service_name=~"b"}"#), ["a"]);
-        assert_eq!(find_misplaced_service_names(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
+        assert_eq!(guess_intended_service_names(r#"shop{service="cart", x="y"}"#), ["shop", "cart"]);
     }
 }

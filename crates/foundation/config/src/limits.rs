@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::recording_rule::ConfiguredRecordingRules;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
@@ -142,7 +142,7 @@ crate::section! {
         "findings.requests-query" => pub findings_requests_query: String = String::new(),
         /// Labels that hold the version of a service. A new value of such a label counts as a release. For each service, the first label
         /// that its profiles have is used.
-        "findings.version-labels" => pub findings_version_labels: Vec<String> = list_labels(&[LabelMeaning::Version]),
+        "findings.version-labels" => pub findings_version_labels: Vec<String> = list_labels(&[WellKnownLabelKind::Version]),
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
@@ -156,18 +156,18 @@ crate::section! {
         "hourly-retention-period" => pub hourly_retention_period: Duration = Duration::ZERO,
         /// Labels that are kept, besides the service, when old profiles are summed per hour (see `hourly-retention-period`). All other
         /// labels are then lost for good.
-        "hourly-labels" => pub hourly_labels: Vec<String> = list_labels(&[LabelMeaning::Version, LabelMeaning::Environment, LabelMeaning::Container]),
+        "hourly-labels" => pub hourly_labels: Vec<String> = list_labels(&[WellKnownLabelKind::Version, WellKnownLabelKind::Environment, WellKnownLabelKind::Container]),
     }
 }
 
-fn list_labels(meanings: &[LabelMeaning]) -> Vec<String> {
-    LabelMeaning::list_label_names(meanings).map(str::to_owned).collect()
+fn list_labels(meanings: &[WellKnownLabelKind]) -> Vec<String> {
+    WellKnownLabelKind::list_label_names(meanings).map(str::to_owned).collect()
 }
 
 impl Limits {
     /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
     /// hourly sums.
-    pub fn hourly_aggregation_age(&self) -> Option<Duration> {
+    pub fn age_when_summed_per_hour(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
 
@@ -190,7 +190,7 @@ impl Limits {
 
     /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
     pub fn longest_retention_period(&self) -> Duration {
-        self.hourly_aggregation_age().map_or(self.retention_period, |_| self.hourly_retention_period)
+        self.age_when_summed_per_hour().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }
 

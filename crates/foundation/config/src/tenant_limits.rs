@@ -105,7 +105,11 @@ impl TenantLimits {
     }
 
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
-    pub fn validate_api_limit(&self, limit_name: &str, value_text: Option<&str>) -> Result<&'static str, String> {
+    pub fn validate_limit_from_admin_api(
+        &self,
+        limit_name: &str,
+        value_text: Option<&str>,
+    ) -> Result<&'static str, String> {
         let Some(spec) = NO_VALUES.spec_of(limit_name) else {
             let near = crate::find_most_similar(limit_name, NO_VALUES.key_specs().iter().map(|spec| spec.field));
             return Err(format!(
@@ -135,7 +139,7 @@ impl TenantLimits {
 
     /// Checks that a tenant's limits from the admin API are consistent with each other, before they are stored. For example,
     /// `hourly_retention_period` must not be shorter than `retention_period`. The error is a message for the user.
-    pub fn validate_api_limit_combination(
+    pub fn validate_consistency_of_admin_overrides(
         &self,
         tenant: &TenantId,
         values_by_limit_name: &BTreeMap<String, String>,
@@ -152,7 +156,7 @@ impl TenantLimits {
 
     /// Replaces the limits that were set for a tenant through the admin API. `values_by_limit_name` maps the names of limits to their
     /// values.
-    pub fn set_api_limits(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
+    pub fn set_overrides_from_admin_api(&self, tenant: &str, values_by_limit_name: &BTreeMap<String, String>) {
         let Ok(tenant) = TenantId::parse(tenant) else { return };
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let before = if values_by_limit_name.is_empty() {
@@ -166,7 +170,7 @@ impl TenantLimits {
     }
 
     /// Lists the name, the value and the source of each limit of a tenant: `api`, `file` or `default`.
-    pub fn list_limits_with_sources(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
+    pub fn list_names_values_and_sources(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
         let texts = self.for_tenant(tenant).texts();
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {

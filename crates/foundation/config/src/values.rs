@@ -157,7 +157,7 @@ impl ConfiguredValues {
 
     /// Returns two spellings of the value of `key`: as the user wrote it, and as YAML normalises the number, such as `1.10` and `1.1`.
     /// Returns `None` unless the value looks like a number and the two spellings differ.
-    pub fn value_as_written_and_as_yaml_number(&self, key: &str) -> Option<(&str, &str)> {
+    pub fn original_and_normalised_number_text(&self, key: &str) -> Option<(&str, &str)> {
         let given = self.given.get(key)?;
         Some((&given.text, given.as_number.as_deref()?))
     }

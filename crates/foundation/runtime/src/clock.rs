@@ -26,14 +26,14 @@ pub type SharedClock = Arc<dyn Clock>;
 /// A point in time, read from both the monotonic clock and the wall clock. Neither is enough alone: the first may stand still while the
 /// machine is suspended, and the second may jump.
 #[derive(Clone, Copy, Debug)]
-pub struct DualClockInstant {
+pub struct MonotonicAndWallTime {
     /// The reading of [`Clock::monotonic`].
     pub monotonic: Duration,
     /// The reading of [`Clock::unix_nanos`].
     pub unix_ns: i64,
 }
 
-impl DualClockInstant {
+impl MonotonicAndWallTime {
     /// Reads both clocks.
     pub fn now(clock: &SharedClock) -> Self {
         Self { monotonic: clock.monotonic(), unix_ns: clock.unix_nanos() }
@@ -41,7 +41,7 @@ impl DualClockInstant {
 
     /// Returns the time that has passed since this instant. It is measured on both the monotonic clock and the wall clock, and the longer
     /// result is returned.
-    pub fn elapsed(self, clock: &SharedClock) -> Duration {
+    pub fn max_elapsed_of_both_clocks(self, clock: &SharedClock) -> Duration {
         let by_unix = clock.unix_nanos().saturating_sub(self.unix_ns);
         let by_unix = Duration::from_nanos(u64::try_from(by_unix).unwrap_or(0));
         clock.monotonic().saturating_sub(self.monotonic).max(by_unix)

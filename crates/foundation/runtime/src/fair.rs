@@ -124,10 +124,10 @@ impl<K: FairnessKey> FairSemaphore<K> {
     }
 
     /// Wraps `future` so that it is polled only while it holds a permit. The permits are counted towards `key`.
-    pub fn run_with_permit<F: Future>(&self, key: K, future: F) -> FairFuture<K, F> {
+    pub fn run_with_permit<F: Future>(&self, key: K, future: F) -> PermitGatedFuture<K, F> {
         let turns = self.clone();
         let flag = Arc::new(WakeFlag::default());
-        FairFuture { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
+        PermitGatedFuture { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
     /// Decides whether `key`, which holds a permit, should hand it to a waiter. It should if some waiting key has recently taken as many
@@ -215,7 +215,7 @@ impl<K: FairnessKey> Inner<K> {
 }
 
 /// The future that [`FairSemaphore::run_with_permit`] returns.
-pub struct FairFuture<K: FairnessKey, F> {
+pub struct PermitGatedFuture<K: FairnessKey, F> {
     turns: FairSemaphore<K>,
     key: K,
     turn: Option<FairPermit<K>>,
@@ -245,13 +245,13 @@ impl Wake for WakeFlag {
     }
 }
 
-impl<K: FairnessKey, F> std::fmt::Debug for FairFuture<K, F> {
+impl<K: FairnessKey, F> std::fmt::Debug for PermitGatedFuture<K, F> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Shared").finish_non_exhaustive()
     }
 }
 
-impl<K: FairnessKey, F> FairFuture<K, F> {
+impl<K: FairnessKey, F> PermitGatedFuture<K, F> {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
         // Hand the permit to a waiter if some waiting key has recently taken as many permits as this future's key, or fewer. This future
         // then rejoins the end of its key's queue.
@@ -272,7 +272,7 @@ impl<K: FairnessKey, F> FairFuture<K, F> {
     }
 }
 
-impl<K: FairnessKey, F: Future> Future for FairFuture<K, F> {
+impl<K: FairnessKey, F: Future> Future for PermitGatedFuture<K, F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {

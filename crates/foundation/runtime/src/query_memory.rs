@@ -130,7 +130,7 @@ impl QueryMemoryBudget {
     }
 
     /// The number of query restarts, and the number of queries that failed for lack of memory.
-    pub fn restart_and_refusal_counts(&self) -> (u64, u64) {
+    pub fn restarted_and_refused_query_counts(&self) -> (u64, u64) {
         (self.restarts.load(Ordering::Relaxed), self.refusals.load(Ordering::Relaxed))
     }
 

@@ -16,6 +16,6 @@ pub use exemplars::{Exemplars, OPEN_METRICS_CONTENT_TYPE};
 pub use logs::{TelemetryError, TelemetryGuard, check_config, init_logs_and_traces};
 pub use metrics::{encode_metrics_as_text, encode_metrics_hiding_tenants, new_registry};
 pub use spans::{
-    EXPORTED_SPAN_TARGET, TraceIds, continue_trace_from_headers, exported_trace_ids, inject_trace_headers,
+    EXPORTED_SPAN_TARGET, TraceIds, continue_trace_from_headers, ids_of_span_if_sampled, inject_trace_headers,
 };
 pub use tenants::OTHER_TENANTS_LABEL_VALUE;

@@ -48,7 +48,7 @@ pub fn inject_trace_headers(set_header: impl FnMut(&str, String)) {
 }
 
 /// The ids of a span, or `None` if it is not exported.
-pub fn exported_trace_ids(span: &Span) -> Option<TraceIds> {
+pub fn ids_of_span_if_sampled(span: &Span) -> Option<TraceIds> {
     if span.is_disabled() {
         return None;
     }
@@ -116,7 +116,7 @@ mod tests {
         with_tracer(|| {
             let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
             continue_trace_from_headers(&span, |name| (name == "traceparent").then_some(PARENT));
-            let ids = exported_trace_ids(&span).unwrap();
+            let ids = ids_of_span_if_sampled(&span).unwrap();
             assert_eq!(ids.trace, "0af7651916cd43dd8448eb211c80319c");
             assert_ne!(ids.span, "b7ad6b7169203331");
             let headers = span.in_scope(sent);
@@ -129,12 +129,12 @@ mod tests {
         with_tracer(|| {
             let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
             continue_trace_from_headers(&span, |_| Some("nonsense"));
-            assert_eq!(exported_trace_ids(&span).unwrap().trace.len(), 32);
+            assert_eq!(ids_of_span_if_sampled(&span).unwrap().trace.len(), 32);
             let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
             continue_trace_from_headers(&span, |name| {
                 (name == "traceparent").then_some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00")
             });
-            assert_eq!(exported_trace_ids(&span), None);
+            assert_eq!(ids_of_span_if_sampled(&span), None);
         });
     }
 
@@ -142,6 +142,6 @@ mod tests {
     fn without_traces_there_is_nothing() {
         let span = tracing::trace_span!(target: EXPORTED_SPAN_TARGET, "request");
         continue_trace_from_headers(&span, |_| Some(PARENT));
-        assert_eq!((exported_trace_ids(&span), span.in_scope(sent)), (None, HashMap::new()));
+        assert_eq!((ids_of_span_if_sampled(&span), span.in_scope(sent)), (None, HashMap::new()));
     }
 }

@@ -11,11 +11,11 @@ mod source_maps;
 pub mod inquiry;
 pub mod meter;
 
-pub use self::derived::{BlockLosingProfiles, DerivedDataStore};
+pub use self::derived::{BlockPendingProfileRemoval, ProfileRemovalListener};
 pub use self::ingester::{
-    AppendFrame, AppendRequest, FlushedLogPosition, IngesterAdminApi, IngesterApi, IngesterAppendApi,
-    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForDeletes, IngestersForPushes,
-    IngestersForQueries, StandaloneIngester,
+    AppendRequest, FlushedLogPosition, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
+    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForPushes, IngestersForQueries,
+    ProfileToAppend, SoleIngester,
 };
 pub use self::member::ClusterMemberHandle;
 pub use self::own_code::OwnCodeRuleStore;

@@ -16,7 +16,7 @@ use crate::tokens::{Identity, looks_like_token};
 use crate::{
     AccessAttempt, AccessRight, SignInSessionCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
     TenantRemovalDetector, TenantScope, TokenCreatorKind, TokenGrant, TokensFile, VisibleTenants, credentials,
-    hash_token, suspected_tokens_in_header,
+    hash_token, token_like_words_in_header,
 };
 
 /// The credentials that a path requires.
@@ -160,7 +160,7 @@ impl AccessGuard {
     }
 
     /// Whether users can sign in through single sign-on.
-    pub fn has_sign_on(&self) -> bool {
+    pub fn is_single_sign_on_enabled(&self) -> bool {
         self.sign_on.is_some()
     }
 
@@ -240,7 +240,7 @@ impl AccessGuard {
             let is_the_password = credentials::token(headers).is_ok_and(|password| password == word);
             is_in_file || is_of_operator || is_the_password
         };
-        suspected_tokens_in_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
+        token_like_words_in_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
     }
 
     /// Refuses the request if the state of one of its tenants forbids it, for example because the tenant is suspended. Also records the use
@@ -283,7 +283,13 @@ impl AccessGuard {
             let secret =
                 credentials::token(headers).ok().filter(|secret| !secret.starts_with(SESSION_PREFIX.as_bytes()));
             let sha256 = secret.map(|secret| hash_token(&secret)).unwrap_or_default();
-            gate.record_request(AccessAttempt { token, sha256: &sha256, address: route_and_origin.address(), tenant, refusal });
+            gate.record_request(AccessAttempt {
+                token,
+                sha256: &sha256,
+                address: route_and_origin.address(),
+                tenant,
+                refusal,
+            });
         }
         checked.and(admitted)
     }

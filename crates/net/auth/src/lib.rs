@@ -21,7 +21,7 @@ pub use config::SignOnConfig;
 pub use credentials::{find_cookie, translate_datadog_credentials};
 pub use gate::{
     AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind,
-    suspected_tokens_in_header,
+    token_like_words_in_header,
 };
 pub use guard::{AccessGuard, AdmittedRequest, OperatorAccessPolicy, RequestRouteAndOrigin, RequiredAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};

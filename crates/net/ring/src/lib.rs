@@ -40,11 +40,11 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
-pub use etcd::{EtcdMemberStore, EtcdNameClaimRegistry, open_member_store};
+pub use etcd::{EtcdFirstWriterWinsRegistry, EtcdMemberStore, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
-    PublishedMemberState, RING_TOKENS_PER_MEMBER_MAX,
+    MemberStateSharedWithPeers, RING_TOKENS_PER_MEMBER_MAX,
 };
 pub use membership::{MemberIdentity, Membership};
 pub use memory::InMemoryMemberStore;

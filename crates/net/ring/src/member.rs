@@ -122,7 +122,7 @@ impl MemberLifecycleState {
 /// State that a member publishes to the other members, and updates while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct PublishedMemberState {
+pub struct MemberStateSharedWithPeers {
     /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
@@ -166,7 +166,7 @@ pub struct ClusterMemberRecord {
     pub reads_format: Option<u32>,
     /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
-    pub announcement: PublishedMemberState,
+    pub announcement: MemberStateSharedWithPeers,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
     /// When the member was switched to read-only mode, in Unix milliseconds. `None` if it accepts writes.

@@ -14,7 +14,7 @@ use ulid::Ulid;
 use crate::error::{MemberStoreError, RingError};
 use crate::member::{
     ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
-    PublishedMemberState,
+    MemberStateSharedWithPeers,
 };
 use crate::shared::{Shared, is_registered};
 use crate::store::{LeaseId, MemberStore, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition};
@@ -72,7 +72,7 @@ impl Membership {
         let own = Registration {
             instance,
             state,
-            announcement: PublishedMemberState::default(),
+            announcement: MemberStateSharedWithPeers::default(),
             read_only_since_ms: None,
             tokens: Vec::new(),
             lease: None,
@@ -115,7 +115,7 @@ impl Membership {
     /// Publishes values that change while this process runs, so that the other members can read them. An example is the newest catalog
     /// format that it has seen. The new state replaces the previous one.
     #[boxed]
-    pub async fn publish_announcement(&self, state: &PublishedMemberState) -> Result<(), RingError> {
+    pub async fn publish_member_state(&self, state: &MemberStateSharedWithPeers) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(state)).await
     }
 
@@ -168,7 +168,7 @@ struct Registrar {
 struct Registration {
     instance: MemberIdentity,
     state: MemberLifecycleState,
-    announcement: PublishedMemberState,
+    announcement: MemberStateSharedWithPeers,
     read_only_since_ms: Option<i64>,
     tokens: Vec<u32>,
     lease: Option<LeaseId>,

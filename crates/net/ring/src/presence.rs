@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use flamelake_runtime::clock::{DualClockInstant, SharedClock};
+use flamelake_runtime::clock::{MonotonicAndWallTime, SharedClock};
 use parking_lot::Mutex;
 
 /// Tracks the current uninterrupted period during which the member store (etcd) has shown this process as alive. Holds `None` while the
@@ -21,15 +21,15 @@ struct LivenessPeriod {
     /// The version number (epoch) of the member list when this process wrote the key that shows it as alive.
     first_epoch: u64,
     /// When the last successful renewal of the lease was sent.
-    renewed_at: DualClockInstant,
+    renewed_at: MonotonicAndWallTime,
 }
 
 impl LivenessTracker {
-    pub(crate) fn begin(&self, first_epoch: u64, renewed_at: DualClockInstant) {
+    pub(crate) fn begin(&self, first_epoch: u64, renewed_at: MonotonicAndWallTime) {
         *self.0.lock() = Some(LivenessPeriod { first_epoch, renewed_at });
     }
 
-    pub(crate) fn renew(&self, at: DualClockInstant) {
+    pub(crate) fn renew(&self, at: MonotonicAndWallTime) {
         if let Some(stay) = self.0.lock().as_mut() {
             stay.renewed_at = at;
         }
@@ -42,6 +42,8 @@ impl LivenessTracker {
     /// Whether the member list with version number `epoch` is certain to contain every member of the cluster. That requires two things:
     /// this process's lease is still valid, and the list is at least as new as when this process last became alive.
     pub(crate) fn guarantees_complete_snapshot(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {
-        self.0.lock().is_some_and(|stay| epoch >= stay.first_epoch && stay.renewed_at.elapsed(clock) < lease_ttl)
+        self.0.lock().is_some_and(|stay| {
+            epoch >= stay.first_epoch && stay.renewed_at.max_elapsed_of_both_clocks(clock) < lease_ttl
+        })
     }
 }

@@ -179,7 +179,11 @@ impl RingHandle {
     /// # Errors
     /// Fails if the member is unknown or alive, if `accept_profile_loss` is required and not set, or if the store is unavailable.
     #[boxed]
-    pub async fn forget_dead_member(&self, id: &MemberId, accept_profile_loss: bool) -> Result<ForgetMemberOutcome, RingError> {
+    pub async fn forget_dead_member(
+        &self,
+        id: &MemberId,
+        accept_profile_loss: bool,
+    ) -> Result<ForgetMemberOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let member = view.members.get(id).ok_or_else(|| {
             RingError::NotFound(format!("no member of the cluster has the id {id}: `flamelake ring` lists the members"))

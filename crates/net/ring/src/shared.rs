@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use flamelake_runtime::BackgroundTasks;
-use flamelake_runtime::clock::{DualClockInstant, SharedClock};
+use flamelake_runtime::clock::{MonotonicAndWallTime, SharedClock};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
@@ -92,8 +92,8 @@ impl Shared {
         self.snapshot.load_full()
     }
 
-    pub(crate) fn now(&self) -> DualClockInstant {
-        DualClockInstant::now(&self.clock)
+    pub(crate) fn now(&self) -> MonotonicAndWallTime {
+        MonotonicAndWallTime::now(&self.clock)
     }
 
     /// Returns the member list if it certainly has every ingester that accepts pushes.

@@ -297,7 +297,9 @@ mod tests {
         let refused = Arc::clone(&second.share);
         assert_eq!(first.collect().await.unwrap().to_bytes(), "xxxx");
         assert!(second.collect().await.is_err());
-        assert!(refused.memory().refusal_error().is_some() && held.memory().refusal_error().is_none());
+        assert!(
+            refused.memory().first_reservation_error().is_some() && held.memory().first_reservation_error().is_none()
+        );
         drop((held, refused));
         assert_eq!(body(&budget, 5, 0).collect().await.unwrap().to_bytes(), "xxxxx");
         assert_eq!(budget.pool.used(), 0);

@@ -81,7 +81,7 @@ pub(crate) async fn check(
         Ok(admission) => admission,
         Err(error) => {
             let mut response = error_response(error, request.method(), request.headers());
-            if guard.has_sign_on() {
+            if guard.is_single_sign_on_enabled() {
                 offer_sign_on(&mut response);
             }
             let (access, name) = guard.required_access_and_token_name(&request);

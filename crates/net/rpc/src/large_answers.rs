@@ -34,21 +34,21 @@ tokio::task_local! {
 ///
 /// # Errors
 /// Fails with `internal` if the work panics on that thread, or if the process stops.
-pub async fn run_inline_if_small<T: Send + 'static>(
+pub async fn offload_to_thread_if_large<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {
     if bytes <= INLINE_BYTES_MAX { Ok(work()) } else { run_blocking(work).await }
 }
 
-/// Like [`run_inline_if_small`], for work whose size is not known beforehand. It always uses a blocking thread.
+/// Like [`offload_to_thread_if_large`], for work whose size is not known beforehand. It always uses a blocking thread.
 ///
 /// # Errors
 /// Fails with `internal` if the work panics, or if the process stops.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     // The request's memory stays reserved until the work ends, even if the client has gone.
     let memory = RequestMemoryAccount::current();
-    flamelake_runtime::spawn_blocking(move || memory.sync_scope(work))
+    flamelake_runtime::spawn_blocking(move || memory.run_as_current_account(work))
         .await
         .map_err(|error| StatusError::internal(format!("internal error: the response could not be encoded: {error}")))
 }
@@ -195,8 +195,8 @@ mod tests {
         };
         let here = thread::current().id();
         assert_eq!(drive(Box::pin(call)).await.unwrap().map(|id| id == here), [false, true]);
-        assert_eq!(run_inline_if_small(INLINE_BYTES_MAX, || thread::current().id()).await.unwrap(), here);
-        assert_ne!(run_inline_if_small(INLINE_BYTES_MAX + 1, || thread::current().id()).await.unwrap(), here);
+        assert_eq!(offload_to_thread_if_large(INLINE_BYTES_MAX, || thread::current().id()).await.unwrap(), here);
+        assert_ne!(offload_to_thread_if_large(INLINE_BYTES_MAX + 1, || thread::current().id()).await.unwrap(), here);
     }
 
     #[tokio::test]

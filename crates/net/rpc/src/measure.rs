@@ -36,7 +36,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let share = request.extensions().get::<Arc<BodyShare>>().cloned();
 
     let response = next(request.map(|body| Body::new(CountedBody::new(body, received)))).instrument(span.clone()).await;
-    let response = match share.as_ref().map(|share| (share.memory().refusal_error(), share.fault())) {
+    let response = match share.as_ref().map(|share| (share.memory().first_reservation_error(), share.fault())) {
         Some((Some(error), _)) => replace_with_memory_error(&error, response),
         Some((None, Some(fault))) => replace_with_client_error(fault, response),
         Some((None, None)) | None => response,
@@ -46,7 +46,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let elapsed = metrics.clock.monotonic().saturating_sub(started).as_secs_f64();
     let status = outcome(&response);
     metrics.values.duration.with_label_values(&[method, route, status.as_str()]).observe(elapsed);
-    if let Some(trace) = telemetry::exported_trace_ids(&span) {
+    if let Some(trace) = telemetry::ids_of_span_if_sampled(&span) {
         span.record("http.response.status_code", status.as_u16());
         if status.is_server_error() {
             span.record("otel.status_code", "ERROR");

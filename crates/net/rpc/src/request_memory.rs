@@ -128,7 +128,7 @@ impl RequestMemoryAccount {
     }
 
     /// Runs `work` with this account as the one that [`current`](Self::current) returns. Use it to continue a request on another thread.
-    pub fn sync_scope<T>(self, work: impl FnOnce() -> T) -> T {
+    pub fn run_as_current_account<T>(self, work: impl FnOnce() -> T) -> T {
         CURRENT.sync_scope(self, work)
     }
 
@@ -165,7 +165,7 @@ impl RequestMemoryAccount {
     }
 
     /// Why the request was refused memory, if it was.
-    pub fn refusal_error(&self) -> Option<StatusError> {
+    pub fn first_reservation_error(&self) -> Option<StatusError> {
         Some(self.0.as_ref()?.refusal.get()?.status())
     }
 }
@@ -185,7 +185,7 @@ impl Share {
         if own > *max {
             return Err(Refusal::TooLarge { max: *max });
         }
-        if let Some(max) = pressure.limit_bytes_if_exceeded(bytes as u64) {
+        if let Some(max) = pressure.exceeded_limit_in_bytes(bytes as u64) {
             return Err(Refusal::Pressure { max });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);
@@ -223,7 +223,7 @@ pub(crate) mod tests {
         assert_eq!(second.reserve_bytes(60).unwrap_err().code, ErrorCode::Unavailable);
         assert_eq!(second.reserve_bytes(101).unwrap_err().code, ErrorCode::ResourceExhausted);
         assert_eq!(pool.used(), 60, "what is refused is not held");
-        assert_eq!(second.refusal_error().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
+        assert_eq!(second.first_reservation_error().map(|error| error.code), Some(ErrorCode::Unavailable), "the first");
         first.release_bytes(10);
         assert_eq!(pool.used(), 50);
         first.release_bytes(1000);
@@ -245,7 +245,7 @@ pub(crate) mod tests {
         let pool = pool(10);
         let taken = pool.new_account().scope(async {
             let memory = RequestMemoryAccount::current();
-            std::thread::spawn(|| memory.sync_scope(|| RequestMemoryAccount::current().reserve_bytes(11)))
+            std::thread::spawn(|| memory.run_as_current_account(|| RequestMemoryAccount::current().reserve_bytes(11)))
                 .join()
                 .unwrap()
         });

@@ -8,14 +8,14 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, StandaloneIngester};
-use flamelake_block::meta::LogRange;
+use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SoleIngester};
+use flamelake_block::meta::WriteAheadLogRange;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants};
 use flamelake_config::Limits;
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDependencies};
 use flamelake_runtime::clock::SystemClock;
@@ -71,9 +71,9 @@ fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     PartitionRows { service_name: format!("bench{service}"), symbols: Arc::new(table.snapshot()), series }
 }
 
-fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
+fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
     let labels = [("service_name", "bench"), ("pod", &format!("pod-{pod}"))];
-    let mut rows = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
+    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
     for profile in 0..profiles {
         let start = rows.stacks.len() as u32;
         let pick = |random: &mut StdRng| stacks[(random.random::<f64>().powi(3) * stacks.len() as f64) as usize];
@@ -110,7 +110,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
     let catalog = catalog(&bucket);
     for number in 1..=BLOCKS {
         let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
-        let range = LogRange::new(LOG, number * 10, number * 10 + 10);
+        let range = WriteAheadLogRange::new(LOG, number * 10, number * 10 + 10);
         let identity = BlockIdAndOrigin {
             ulid: catalog.next_block_id(&state),
             tenant: tenant.clone(),
@@ -138,7 +138,7 @@ async fn merge(folder: &Path) -> (f64, u64) {
         bucket,
         catalog: Arc::clone(&catalog),
         ownership: Arc::new(OwnsAllTenants),
-        ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
+        ingesters: Arc::new(SoleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(NoIngester) as _,
         })),

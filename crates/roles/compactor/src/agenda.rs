@@ -64,7 +64,7 @@ impl CatalogSummary {
         }
         Self {
             version: state.version,
-            is_format_2: state.is_format_2_or_later(),
+            is_format_2: state.supports_sharded_blocks(),
             digest: state.blocks.keys().fold(0, |digest, block| digest ^ block.0),
             levels,
             bytes: state.blocks.values().map(|meta| meta.bytes).sum(),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_block::meta::{BLOCK_VERSION_WITH_TIME_PERIODS, BlockMeta, Ulid};
+use flamelake_block::meta::{BLOCK_VERSION_WITH_HOURLY_SUMS, BlockMeta, Ulid};
 use flamelake_catalog::{CATALOG_FORMAT_WITH_SHARDS, CatalogCommitOutcome, CatalogError, CatalogState, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpaceLevel;
@@ -62,7 +62,7 @@ impl Compactor {
             && self.deps.bucket.free_disk_space_level() == FreeSpaceLevel::Enough
         {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
-            let state = self.deps.catalog.load_without_loss_check(tenant).await?;
+            let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
@@ -127,7 +127,7 @@ impl Compactor {
     /// Whether all processes of the cluster can read block format 3. That format is needed to divide blocks by time and to store hourly
     /// sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
-        state.format.max(self.deps.catalog.max_allowed_catalog_format()) >= BLOCK_VERSION_WITH_TIME_PERIODS
+        state.format.max(self.deps.catalog.max_allowed_catalog_format()) >= BLOCK_VERSION_WITH_HOURLY_SUMS
     }
 
     /// Plans the tenant's merges. If `compactor.retention-size` limits the total stored data, it skips merges whose time range holds more
@@ -152,7 +152,7 @@ impl Compactor {
         excluded: &BTreeSet<Ulid>,
         now_ns: i64,
     ) -> Vec<MergeTask> {
-        if !state.is_format_2_or_later() {
+        if !state.supports_sharded_blocks() {
             return plan_merges(blocks_of(state, false), excluded, &self.plan_limits(tenant, false), now_ns)
                 .into_iter()
                 .map(MergeTask::from)
@@ -181,7 +181,7 @@ impl Compactor {
             let until_ns = |is_hourly: bool| {
                 let blocks = blocks_of(state, is_hourly);
                 let limits = self.plan_limits(tenant, is_hourly);
-                match state.is_format_2_or_later() {
+                match state.supports_sharded_blocks() {
                     true => next_change_ns(blocks, &limits, now_ns),
                     false => next_completion_ns(blocks, &limits, now_ns),
                 }
@@ -240,7 +240,7 @@ impl Compactor {
         let merge_job = MergeJob {
             ulids: &ids,
             task,
-            is_format_2: state.is_format_2_or_later(),
+            is_format_2: state.supports_sharded_blocks(),
             rows_bytes_max: self.config.rows_bytes_max(),
             kept: KeptRows::All,
         };

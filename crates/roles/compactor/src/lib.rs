@@ -41,7 +41,7 @@ pub use config::CompactorConfig;
 pub use delete::{BlockRewrite, DeleteRequest, delete_api_routes};
 pub use error::{DeleteError, MergeError};
 pub use merge::ProfileIdsBySeries;
-pub use ownership::{CompactorPosition, OwnsAllTenants, TenantOwnership};
+pub use ownership::{CompactorIndexAndCount, OwnsAllTenants, TenantOwnership};
 pub use plan::{BlocksToMerge, MergePlanLimits, MergeTask, plan_merges, plan_sharded_merges};
 pub use service::{Compactor, CompactorDeps};
 pub use status::{CompactorStatusRpcHandler, compactor_status_grpc_service, compactor_status_routes};

@@ -59,7 +59,7 @@ fn encode(state: &CatalogState) -> Vec<u8> {
             min_time_ns: meta.min_time_ns,
             max_time_ns: meta.max_time_ns,
             level: meta.level,
-            shard: meta.shard.prefix_value(),
+            shard: meta.shard.prefix_of_service_hash(),
             shard_bits: meta.shard.prefix_bits(),
             bytes: meta.bytes,
             catalog_version: state.version,

@@ -17,7 +17,7 @@ pub trait TenantOwnership: Debug + Send + Sync {
     }
 
     /// This process's position among the compactors that share the merges of large tenants. `None` if it works alone.
-    fn seat(&self) -> Option<CompactorPosition> {
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
         None
     }
 
@@ -31,7 +31,7 @@ pub trait TenantOwnership: Debug + Send + Sync {
 /// A compactor's position among those that share the merges of large tenants, for example index 1 of 3. It runs the tasks for which
 /// `task.lane % count == index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CompactorPosition {
+pub struct CompactorIndexAndCount {
     /// The position of this process, from 0.
     pub index: usize,
     /// The number of compactors.

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{DerivedDataStore, IngestersForDeletes};
-use flamelake_catalog::{CatalogError, CatalogStore, GracePeriodCondition, Ulid};
+use flamelake_api::roles::{IngesterDiscoveryForDeletes, ProfileRemovalListener};
+use flamelake_catalog::{CatalogError, CatalogStore, CleanupReason, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, FreeSpaceLevel};
@@ -40,7 +40,7 @@ pub struct CompactorDeps {
     /// Decides which tenants this process works for.
     pub ownership: Arc<dyn TenantOwnership>,
     /// The ingesters. A request to delete profiles must reach all of them, because they may hold matching rows that are not in blocks yet.
-    pub ingesters: Arc<dyn IngestersForDeletes>,
+    pub ingesters: Arc<dyn IngesterDiscoveryForDeletes>,
     /// Provides each tenant's retention.
     pub limits: Arc<dyn LimitsSource>,
     /// The source of time.
@@ -63,7 +63,7 @@ pub struct Compactor {
     pub(crate) metrics: Metrics,
     /// The stores of data that is derived from profiles, such as detected problems and usage counts. A delete request also erases the
     /// matching data in these stores. They are notified when blocks are removed.
-    pub(crate) derived: Vec<Arc<dyn DerivedDataStore>>,
+    pub(crate) derived: Vec<Arc<dyn ProfileRemovalListener>>,
     /// Maximum size of the data of all tenants together.
     pub(crate) stored_bytes_max: Option<u64>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
@@ -103,7 +103,7 @@ impl Compactor {
 
     /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
-    pub fn with_derived_data_store(mut self, data: Arc<dyn DerivedDataStore>) -> Self {
+    pub fn with_derived_data_store(mut self, data: Arc<dyn ProfileRemovalListener>) -> Self {
         self.derived.push(data);
         self
     }
@@ -226,8 +226,8 @@ impl Compactor {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(%tenant, error = &error as &dyn std::error::Error, "the disk is nearly full, and replacing old profiles with one sum per hour to make room has failed: free some space, or enlarge the disk");
             }
-            let waits = [GracePeriodCondition::Expired, GracePeriodCondition::Summable]
-                .map(|condition| self.deps.catalog.has_pending_grace_periods(tenant, condition));
+            let waits = [CleanupReason::Expired, CleanupReason::Summable]
+                .map(|condition| self.deps.catalog.has_pending_cleanup_timers(tenant, condition));
             self.agenda.set_retention_idle(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
@@ -245,7 +245,7 @@ impl Compactor {
     async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogSummary) -> Result<bool, CatalogError> {
         let now = self.deps.clock.monotonic();
         if self.agenda.is_sweep_due(tenant, now, self.now_ms())
-            || self.deps.catalog.has_pending_grace_periods(tenant, GracePeriodCondition::Unlisted)
+            || self.deps.catalog.has_pending_cleanup_timers(tenant, CleanupReason::Unlisted)
             || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough
         {
             return Ok(true);

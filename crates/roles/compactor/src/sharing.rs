@@ -54,10 +54,10 @@ impl Compactor {
         let is_large = tasks.iter().any(has_shards) || blocks / BACKLOG_JOBS >= self.config.blocks_per_merge_max.max(2);
         let key = format!("{FOLDER}{tenant}");
         let is_shared = self.shared.contains(tenant);
-        if is_shared && (tasks.is_empty() || !state.is_format_2_or_later()) {
+        if is_shared && (tasks.is_empty() || !state.supports_sharded_blocks()) {
             self.deps.bucket.delete(&key).await?;
             self.shared.0.lock().remove(tenant);
-        } else if !is_shared && is_large && state.is_format_2_or_later() {
+        } else if !is_shared && is_large && state.supports_sharded_blocks() {
             self.deps.bucket.put(&key, Bytes::new()).await?;
             self.shared.0.lock().insert(tenant.clone(), None);
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{BroadcastHandler, decode_broadcast_json, encode_broadcast_json};
+use flamelake_api::roles::inquiry::{BroadcastHandler, decode_broadcast_json, encode_cluster_message_as_json};
 use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
@@ -43,7 +43,7 @@ impl Compactor {
         // If the catalog is in the cache, update it instead of only checking for a newer version. Both cost one request. The update also
         // keeps the cached copy recent, which avoids a full reload later.
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
-            return Ok(self.record_state(tenant, &*catalog.load_without_loss_check(tenant).await?));
+            return Ok(self.record_state(tenant, &*catalog.load_without_detecting_lost_commits(tenant).await?));
         }
         self.agenda.record_poll(tenant, known, now);
         Ok(known)
@@ -57,7 +57,7 @@ impl Compactor {
     ) -> Result<Arc<CatalogState>, CatalogError> {
         match self.deps.catalog.cached_state(tenant).filter(|cached| cached.version >= version) {
             Some(cached) => Ok(cached),
-            None => self.deps.catalog.load_without_loss_check(tenant).await,
+            None => self.deps.catalog.load_without_detecting_lost_commits(tenant).await,
         }
     }
 
@@ -80,6 +80,8 @@ impl BroadcastHandler for Compactor {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
                 && self.deps.ownership.owns(tenant)
         });
-        Ok(encode_broadcast_json(&BTreeMap::from_iter(sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes)))))
+        Ok(encode_cluster_message_as_json(&BTreeMap::from_iter(
+            sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes)),
+        )))
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_catalog::{CatalogError, GracePeriodCondition, Ulid};
+use flamelake_catalog::{CatalogError, CleanupReason, Ulid};
 use flamelake_model::TenantId;
 use tracing::info;
 
@@ -15,10 +15,10 @@ impl Compactor {
     /// Either the cleanup of unused files is running (`is_sweeping`), or an expired upload is still in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
-        let condition = GracePeriodCondition::ExpiredUpload;
+        let condition = CleanupReason::ExpiredUpload;
         let grace = self.config.retention_grace;
         if !((is_sweeping && limits.retention_includes_uploads)
-            || self.deps.catalog.has_pending_grace_periods(tenant, condition))
+            || self.deps.catalog.has_pending_cleanup_timers(tenant, condition))
         {
             return Ok(());
         }
@@ -36,7 +36,12 @@ impl Compactor {
         let waits = self
             .deps
             .catalog
-            .advance_grace_periods(tenant, condition, expired.keys().map(|id| (*id, false)).collect(), grace)
+            .advance_grace_periods_before_cleanup(
+                tenant,
+                condition,
+                expired.keys().map(|id| (*id, false)).collect(),
+                grace,
+            )
             .await?;
         expired.retain(|id, _| waits[id].elapsed() >= grace);
         for key in expired.values() {

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_formats::PushSeries;
-use flamelake_model::{TenantId, is_snapshot_type, label_name};
+use flamelake_model::{TenantId, is_gauge_profile_type, label_name};
 
 use crate::error::DiscardReason;
 use crate::metrics::Metrics;
@@ -30,7 +30,7 @@ const CUMULATIVE: &str = "the profile declares cumulative values, but the server
 /// The result has the types that the client has `declared`, except those that the server averages anyway. It is `None` if no type is left,
 /// so the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
-    let is_known = |kind: &&String| is_snapshot_type(&format!("{name}:{kind}"));
+    let is_known = |kind: &&String| is_gauge_profile_type(&format!("{name}:{kind}"));
     // A client may declare that queries should average all sample types of a profile over time. Ignore that declaration if the server
     // averages one of the types by default. In a Go heap profile, for example, the memory in use is averaged by default, but the
     // allocations must still be added up.
@@ -57,7 +57,7 @@ pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[
 /// Whether a series declares that its values are cumulative, so that each profile includes the earlier ones. Go's godeltaprof library
 /// always sends only the change since its previous profile, so its `__delta__` label is ignored.
 fn is_cumulative(series: &PushSeries) -> bool {
-    series.label(label_name::VALUES_ARE_CUMULATIVE) == "true"
+    series.label(label_name::CONVERT_TO_DELTAS_LABEL) == "true"
         && !series.label(label_name::NAME).starts_with("godeltaprof_")
 }
 

@@ -103,9 +103,9 @@ impl Distributor {
         for one in series.iter_mut().chain(&mut idle) {
             // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
             // that it does not count against the limit on labels.
-            one.labels.retain(|(name, value)| name != label_name::VALUES_ARE_CUMULATIVE || value != "true");
-            if is_average && one.label(label_name::SNAPSHOT_SAMPLE_TYPES).is_empty() {
-                one.labels.push((label_name::SNAPSHOT_SAMPLE_TYPES.to_owned(), ALL_TYPES.to_owned()));
+            one.labels.retain(|(name, value)| name != label_name::CONVERT_TO_DELTAS_LABEL || value != "true");
+            if is_average && one.label(label_name::LABEL_LISTING_GAUGE_TYPES).is_empty() {
+                one.labels.push((label_name::LABEL_LISTING_GAUGE_TYPES.to_owned(), ALL_TYPES.to_owned()));
             }
         }
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();

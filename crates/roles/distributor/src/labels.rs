@@ -142,7 +142,7 @@ const DESCRIPTIVE_PREFIXES: [&str; 16] = [
 /// number removed.
 pub(crate) fn drop_descriptive(labels: &mut LabelPairs, names_max: usize) -> usize {
     let before = labels.len();
-    if before <= names_max || get(labels, label_name::RECEIVED_VIA_OTLP).is_empty() {
+    if before <= names_max || get(labels, label_name::LABEL_MARKING_OTLP_ORIGIN).is_empty() {
         return 0;
     }
     for description in DESCRIPTIVE_PREFIXES {

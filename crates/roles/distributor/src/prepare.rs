@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_api::roles::{AppendFrame, SourceMapLookup};
+use flamelake_api::roles::{ProfileToAppend, SourceMapLookup};
 use flamelake_config::format_duration;
 use flamelake_formats::ProfileContent;
-use flamelake_model::source_map::ScriptFrame;
+use flamelake_model::source_map::JavaScriptStackFrame;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::{DecodeError, Language, ProfileDecoder, SamplesGroupedByLabels, sanitise_profile_type_part};
@@ -39,7 +39,7 @@ use crate::usage::SamplingDecision;
 #[derive(Clone, Debug)]
 pub(crate) struct PreparedProfile {
     /// The profile in the internal encoding for ingesters, as one frame per service name.
-    pub(crate) frames: Vec<AppendFrame>,
+    pub(crate) frames: Vec<ProfileToAppend>,
     /// The number of samples in the encoded profile. If it is 0, the push succeeds even if the profile cannot be stored.
     pub(crate) samples: u64,
     /// The uncompressed size of the profile, including its labels.
@@ -80,7 +80,7 @@ impl Preparer {
         let admitted = pipeline.admit(content);
         let tally = pipeline.tally;
         let frames = match &admitted {
-            Ok(admitted) if may_pause => decoder.list_script_frames(admitted.language),
+            Ok(admitted) if may_pause => decoder.list_javascript_frames(admitted.language),
             _ => Vec::new(),
         };
         let half =
@@ -116,7 +116,7 @@ pub(crate) enum PrepareProgress {
     Done(Result<Option<PreparedProfile>, PushError>),
     /// The profile waits for the original names of these stack frames. Source maps are read from the bucket, and a decoding thread must
     /// not block on that.
-    Paused(Box<DecodedProfile>, Vec<ScriptFrame>),
+    Paused(Box<DecodedProfile>, Vec<JavaScriptStackFrame>),
 }
 
 /// A profile that has been decoded and checked, but not yet converted into the internal encoding for ingesters.
@@ -131,7 +131,7 @@ pub(crate) struct DecodedProfile {
 impl DecodedProfile {
     /// Replaces the stack frames of bundled JavaScript with the original ones that were found in source maps.
     pub(crate) fn apply_source_maps(&mut self, originals: SourceMapLookup) {
-        self.decoder.replace_script_frames(&originals.frames);
+        self.decoder.replace_javascript_frames(&originals.frames);
         let note = |problem| DroppedData::new(DiscardReason::SourceMapUnused, 0, problem);
         self.tally.dropped_parts.extend(originals.problem.map(note));
     }
@@ -359,9 +359,9 @@ impl Pipeline<'_> {
         for group in &mut split.groups {
             // Remove the hidden label `__states__` while the labels are checked, so that it does not count against the label limits. It
             // lists the sample types that queries average over time.
-            set(&mut group.labels, label_name::SNAPSHOT_SAMPLE_TYPES, None);
+            set(&mut group.labels, label_name::LABEL_LISTING_GAUGE_TYPES, None);
             if *decision == SamplingDecision::Stripped {
-                set(&mut group.labels, label_name::STACKS_DROPPED_BY_SAMPLING, Some("true"));
+                set(&mut group.labels, label_name::LABEL_MARKING_DROPPED_STACKS, Some("true"));
             }
             if limits.sanitizes {
                 self.tally.sanitized += labels::sanitize(&mut group.labels)?;
@@ -371,7 +371,7 @@ impl Pipeline<'_> {
             let annotation =
                 if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
             set(&mut group.labels, label_name::SAMPLING_RULE, annotation);
-            set(&mut group.labels, label_name::SNAPSHOT_SAMPLE_TYPES, states.as_deref());
+            set(&mut group.labels, label_name::LABEL_LISTING_GAUGE_TYPES, states.as_deref());
         }
         if shed > 0 {
             let message = format!(
@@ -387,8 +387,8 @@ impl Pipeline<'_> {
     /// up.
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
-        let declared = Some(label(label_name::SNAPSHOT_SAMPLE_TYPES)).filter(|declared| !declared.is_empty());
-        let declared = declared.or_else(|| self.decoder.is_go_custom_snapshot_profile().then_some(ALL_TYPES))?;
+        let declared = Some(label(label_name::LABEL_LISTING_GAUGE_TYPES)).filter(|declared| !declared.is_empty());
+        let declared = declared.or_else(|| self.decoder.looks_like_custom_go_profile().then_some(ALL_TYPES))?;
         let types = self.decoder.sample_types().map(|(kind, _)| sanitise_profile_type_part(&kind).into_owned());
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }
@@ -431,7 +431,7 @@ impl Pipeline<'_> {
         let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
-        let content = self.decoder.content_identity_bytes();
+        let content = self.decoder.uncompressed_bytes_or_content_hash();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 
@@ -441,12 +441,12 @@ impl Pipeline<'_> {
         id: ProfileId,
         samples: usize,
     ) -> Result<PreparedProfile, NotStored> {
-        let mut frames = self.decoder.build_profile_frames(split, id)?;
+        let mut frames = self.decoder.build_profile_frames_for_ingesters(split, id)?;
         if let Some(version) = ServiceVersion::from_labels(&self.job.labels) {
             frames.iter_mut().for_each(|frame| version.write_into(frame));
         }
         let shard_key = labels::hash(&self.job.labels);
-        let to_append = |frame: ProfileFrame| AppendFrame {
+        let to_append = |frame: ProfileFrame| ProfileToAppend {
             encoded: encoded(&frame),
             shard_key,
             // Pass the decoded form along with the encoded profile only if the request has a single profile. The decoded forms of many

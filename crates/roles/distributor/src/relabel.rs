@@ -61,7 +61,7 @@ pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
     let kind = label_name::SAMPLE_TYPE;
     let godeltaprof = "godeltaprof_(.+)";
     RelabelRules::new([
-        replace(&[name], godeltaprof, label_name::VALUES_ARE_CUMULATIVE, "false"),
+        replace(&[name], godeltaprof, label_name::CONVERT_TO_DELTAS_LABEL, "false"),
         replace(&[name], godeltaprof, NAME_REPLACED, "$0"),
         replace(&[name], godeltaprof, name, "$1"),
         replace(&[name, kind], "wall/cpu", NAME_REPLACED, "wall"),

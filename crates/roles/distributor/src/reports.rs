@@ -9,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use flamelake_api::roles::inquiry::{
-    BroadcastHandler, BroadcastTopic, Broadcaster, decode_broadcast_json, encode_broadcast_json,
+    BroadcastHandler, BroadcastTopic, Broadcaster, decode_broadcast_json, encode_cluster_message_as_json,
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
@@ -41,13 +41,13 @@ impl BroadcastHandler for Distributor {
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
         Ok(match report {
-            Report::Discarded => {
-                encode_broadcast_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant))))
-            }
-            Report::Costs => {
-                encode_broadcast_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant))))
-            }
-            Report::Cardinality => encode_broadcast_json(&Vec::from_iter(tenants.map(sample))),
+            Report::Discarded => encode_cluster_message_as_json(&Vec::from_iter(
+                tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant)),
+            )),
+            Report::Costs => encode_cluster_message_as_json(&Vec::from_iter(
+                tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)),
+            )),
+            Report::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
         })
     }
 }
@@ -79,7 +79,8 @@ impl Reports {
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
-        let answers = self.members.ask_in_json(BroadcastTopic::Pushes, encode_broadcast_json(&(report, names))).await;
+        let answers =
+            self.members.ask_in_json(BroadcastTopic::Pushes, encode_cluster_message_as_json(&(report, names))).await;
         let encode = move || {
             let parts = Vec::from_iter(
                 answers.iter().filter_map(|(_, answer)| decode_broadcast_json(answer.as_ref().ok()?).ok()),

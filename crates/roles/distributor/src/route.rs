@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::{AppendFrame, AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes};
+use flamelake_api::roles::{
+    AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes, ProfileToAppend,
+};
 use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
@@ -132,7 +134,7 @@ impl IngesterRouter {
         // name, the tenant's number of ingesters, and the service's number of ingesters.
         let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
-        for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
+        for (at, ProfileToAppend { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
             let (service, time_ns) = match ProfileFrame::peek_header(&frame) {
                 Ok(header) => (header.service_name.to_owned(), header.time_ns),
                 Err(error) => {

@@ -64,7 +64,7 @@ async fn export(
     // Pass the account that tracks this request's memory use to the blocking thread, which does not inherit it.
     let memory = RequestMemoryAccount::current();
     let batch = flamelake_runtime::spawn_blocking(move || {
-        memory.sync_scope(|| otlp::decode_batch(&request, is_newest, now_ns))
+        memory.run_as_current_account(|| otlp::decode_batch(&request, is_newest, now_ns))
     })
     .await;
     let batch = batch.map_err(|_| {
@@ -72,7 +72,7 @@ async fn export(
     })?;
     // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
     if let Some(error) =
-        RequestMemoryAccount::current().refusal_error().filter(|error| error.code == ErrorCode::Unavailable)
+        RequestMemoryAccount::current().first_reservation_error().filter(|error| error.code == ErrorCode::Unavailable)
     {
         return Err(error.into());
     }

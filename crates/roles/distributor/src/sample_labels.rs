@@ -3,7 +3,7 @@
 //! Some profilers put the thread or the CPU core on every sample, so one process creates hundreds of series. Removing such labels does not
 //! change any total.
 
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::label_name;
 
 use crate::labels::{self, LabelPairs};
@@ -11,23 +11,23 @@ use crate::labels::{self, LabelPairs};
 /// A filter for the labels on a profile's samples. It selects labels by what they describe, for example all labels that identify a thread.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SampleLabelFilter<'a> {
-    meanings: &'static [LabelMeaning],
+    meanings: &'static [WellKnownLabelKind],
     push_labels: &'a [(String, String)],
 }
 
 impl<'a> SampleLabelFilter<'a> {
     /// Selects the labels that are left out when a tenant comes near its limit of series.
     pub(crate) fn dispensable(push_labels: &'a [(String, String)]) -> Self {
-        Self { meanings: &[LabelMeaning::ThreadId, LabelMeaning::Detail], push_labels }
+        Self { meanings: &[WellKnownLabelKind::ThreadId, WellKnownLabelKind::Detail], push_labels }
     }
 
     /// Selects the labels that are never stored.
     pub(crate) fn unwanted(push_labels: &'a [(String, String)], drops_threads: bool) -> Self {
         Self {
             meanings: if drops_threads {
-                &[LabelMeaning::Noise, LabelMeaning::ThreadId]
+                &[WellKnownLabelKind::Noise, WellKnownLabelKind::ThreadId]
             } else {
-                &[LabelMeaning::Noise]
+                &[WellKnownLabelKind::Noise]
             },
             push_labels,
         }
@@ -49,7 +49,7 @@ impl<'a> SampleLabelFilter<'a> {
 /// the whole profile to be refused, and the sender cannot shorten it.
 pub(crate) fn truncate_long_values(labels: &mut LabelPairs, push_labels: &[(String, String)], bytes_max: usize) {
     for (name, value) in labels.iter_mut().filter(|(_, value)| value.len() > bytes_max) {
-        let is_of_profiler = LabelMeaning::Detail.applies_to_label_name(name)
+        let is_of_profiler = WellKnownLabelKind::Detail.applies_to_label_name(name)
             || labels::get(push_labels, label_name::PYROSCOPE_SPY) == "datadog";
         if is_of_profiler && labels::get(push_labels, name).is_empty() {
             value.truncate(value.floor_char_boundary(bytes_max));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::{SourceMapLookup, SourceMaps};
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId, label_name};
 use flamelake_runtime::fair::{FairPermit, FairSemaphore};
 use flamelake_runtime::spawn_blocking;
@@ -45,7 +45,7 @@ impl Workers {
         let turn = self.threads.acquire(&request.tenant).await;
         let is_small = request.bytes_estimate(&job.content) <= INLINE_BYTES_MAX;
         let labels = Arc::clone(&job.labels);
-        let mut versions = LabelMeaning::Version.label_names().iter().map(|name| labels::get(&labels, name));
+        let mut versions = WellKnownLabelKind::Version.label_names().iter().map(|name| labels::get(&labels, name));
         let maps = self.source_maps.as_ref().zip(versions.find(|version| !version.is_empty()));
         let preparer = Arc::clone(&self.preparer);
         let own_request = Arc::clone(&request);

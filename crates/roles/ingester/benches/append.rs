@@ -8,7 +8,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -31,7 +31,7 @@ async fn ingester() -> Ingester {
         bucket,
         logs,
         catalog: Arc::new(catalog),
-        registrar: Arc::new(NoopRegistrar),
+        registrar: Arc::new(NoopRingRegistrar),
         clock,
         registry,
     };

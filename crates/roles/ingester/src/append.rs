@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_api::roles::{AppendFrame, AppendRequest};
+use flamelake_api::roles::{AppendRequest, ProfileToAppend};
 use flamelake_journal::{Journal, JournalEntry, JournalError};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
@@ -152,7 +152,7 @@ enum FrameState {
 
 /// Checks whether an encoded profile (a frame) is a retry, by looking up its id among the recent profile ids. Adds it to the batch if it is
 /// new.
-fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> FrameState {
+fn begin(shared: &IngesterState, batch: &mut Batch, frame: ProfileToAppend) -> FrameState {
     let header = match ProfileFrame::peek_header(&frame.encoded) {
         Ok(header) => header,
         Err(source) => {
@@ -193,7 +193,7 @@ async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<St
         let entry = JournalEntry { tenant: batch.tenant, frames: batch.frames };
         let result = match batch.journal {
             Ok(journal) => journal
-                .append_with_attachment(entry, Some(Box::new(batch.decoded)))
+                .append_with_decoded_payload(entry, Some(Box::new(batch.decoded)))
                 .await
                 .map(drop)
                 .map_err(IngesterError::from),

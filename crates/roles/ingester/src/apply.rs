@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flamelake_journal::{DurableEntrySink, InMemoryEntryAttachment, JournalEntry};
+use flamelake_journal::{DecodedEntryPayload, DurableEntrySink, JournalEntry};
 use flamelake_model::TenantId;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::clock::SharedClock;
@@ -58,7 +58,7 @@ impl DurableEntrySink for HeadApplier {
         self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0, empty: BTreeSet::new() });
     }
 
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<InMemoryEntryAttachment>)>) {
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>) {
         let Some(log) = self.epochs.lock().last().map(|epoch| epoch.log.clone()) else {
             error!(
                 seq,

@@ -28,10 +28,10 @@ pub trait RingRegistrar: Send + Sync + std::fmt::Debug {
 
 /// The implementation for a single server, which has no cluster to register in. It does nothing.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoopRegistrar;
+pub struct NoopRingRegistrar;
 
 #[async_trait]
-impl RingRegistrar for NoopRegistrar {
+impl RingRegistrar for NoopRingRegistrar {
     async fn register_again(&self) {}
 }
 

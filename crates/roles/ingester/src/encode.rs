@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::LogRange;
-use flamelake_block::partition::{PartitionStream, all_stacks_marked_unused};
+use flamelake_block::meta::WriteAheadLogRange;
+use flamelake_block::partition::{PartitionStream, initial_used_flags_per_stack};
 use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
 use flamelake_catalog::{CatalogState, CatalogStore};
-use flamelake_model::rows::SeriesRows;
+use flamelake_model::rows::RowsOfOneSeries;
 use flamelake_model::{Labels, TenantId};
 use flamelake_symbols::SymbolSource;
 
@@ -33,7 +33,7 @@ pub(crate) fn encode_blocks(
 
 /// Returns the ranges of write-ahead log segments that are in `generations` (batches of in-memory rows) but not yet in blocks. Adjacent
 /// generations of one log become one range.
-pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogRange> {
+pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<WriteAheadLogRange> {
     let mut by_log: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for generation in generations {
         let (from, to) = by_log.entry(&generation.log).or_insert((generation.from, generation.to));
@@ -42,7 +42,7 @@ pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) 
     }
     by_log
         .into_iter()
-        .map(|(log, (from, to))| LogRange::new(log, from.max(state.last_flushed_segment(log)), to))
+        .map(|(log, (from, to))| WriteAheadLogRange::new(log, from.max(state.last_flushed_segment(log)), to))
         .collect()
 }
 
@@ -85,7 +85,7 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 /// the memory use.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
-    let mut used_stacks = all_stacks_marked_unused(&*symbols);
+    let mut used_stacks = initial_used_flags_per_stack(&*symbols);
     let mut samples = 0;
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
     let mut stacks = Vec::new();
@@ -117,7 +117,7 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
 }
 
 /// Copies the profiles of a series, sorted by time and id. Each chunk comes with the index of its first profile that is not yet in a block.
-fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
+fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> RowsOfOneSeries {
     let mut order: Vec<(&Chunk, usize)> =
         chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
     order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
@@ -126,7 +126,7 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
     order.dedup_by(|(chunk, at), (first, first_at)| {
         chunk.profiles[*at].id == first.profiles[*first_at].id && chunk.seqs[*at] != first.seqs[*first_at]
     });
-    let mut rows = SeriesRows { labels: labels.clone(), ..SeriesRows::default() };
+    let mut rows = RowsOfOneSeries { labels: labels.clone(), ..RowsOfOneSeries::default() };
     let has_spans = chunks.iter().any(|(chunk, _)| !chunk.spans.is_empty());
     let has_traces = chunks.iter().any(|(chunk, _)| !chunk.traces.is_empty());
     for (chunk, at) in order {
@@ -135,7 +135,7 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
     rows
 }
 
-fn copy_profile(rows: &mut SeriesRows, chunk: &Chunk, at: usize, has_spans: bool, has_traces: bool) {
+fn copy_profile(rows: &mut RowsOfOneSeries, chunk: &Chunk, at: usize, has_spans: bool, has_traces: bool) {
     let mut row = chunk.profiles[at];
     let samples = row.samples_start as usize..row.samples_end as usize;
     row.samples_start = rows.stacks.len() as u32;

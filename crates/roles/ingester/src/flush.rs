@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogError, CatalogState, Commit};
 use flamelake_model::TenantId;
@@ -74,7 +74,7 @@ async fn commit_blocks(
         // later ones. So in this case, list the catalog's files.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded = if has_several_logs {
-            shared.catalog.load_with_full_loss_check(tenant).await
+            shared.catalog.load_and_detect_lost_commits(tenant).await
         } else {
             shared.catalog.load(tenant).await
         };
@@ -124,8 +124,8 @@ async fn commit_blocks(
 /// Checks whether the catalog has lost one of this ingester's commits, and if so returns a description of the gap. The rows to flush begin
 /// at the log position where the previous flush ended. If the catalog records an earlier position, the commit of that flush is missing.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
-    let is_ahead = |range: &LogRange| range.from > state.last_flushed_segment(&range.log);
-    let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
+    let is_ahead = |range: &WriteAheadLogRange| range.from > state.last_flushed_segment(&range.log);
+    let WriteAheadLogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
     Some(format!(
         "the catalog covers log {log} up to {}, and the ingester has committed up to {from}",
         state.last_flushed_segment(&log)

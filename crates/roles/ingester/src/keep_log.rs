@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LateLogSegment, LogId, LogStore, StoredLogReader,
-    open_replayable_logs,
+    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, SegmentPossiblyMissedByTakeover,
+    StoredLogReader, open_replayable_logs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_pprof::frame::ProfileFrame;
@@ -135,7 +135,7 @@ impl LogKeeper {
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
         let epoch = StoredLogReader::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
-        if let Some(late) = journal.segment_confirmed_too_late() {
+        if let Some(late) = journal.segment_possibly_missed_by_takeover() {
             self.restore_late_ids(&epoch, &late).await?;
         }
         info!(log, applied, profiles = rows, "replayed the rest of the sealed write-ahead log");
@@ -147,7 +147,11 @@ impl LogKeeper {
     /// that segment were not acknowledged and will be retried, although the other ingester may have stored them in blocks. If it has, this
     /// records their profile ids, so that the retries are recognised. A replay would not find the ids if the other ingester has already
     /// deleted the segment.
-    async fn restore_late_ids(&self, epoch: &StoredLogReader, late: &LateLogSegment) -> Result<(), IngesterError> {
+    async fn restore_late_ids(
+        &self,
+        epoch: &StoredLogReader,
+        late: &SegmentPossiblyMissedByTakeover,
+    ) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();
         let mut in_blocks = false;

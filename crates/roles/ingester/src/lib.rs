@@ -38,7 +38,7 @@ mod rpc;
 
 pub use block_builder::BlockBuilder;
 pub use config::IngesterConfig;
-pub use deps::{IngesterDeps, NoopRegistrar, RingRegistrar};
+pub use deps::{IngesterDeps, NoopRingRegistrar, RingRegistrar};
 pub use error::IngesterError;
 pub use rpc::{IngesterRpcHandler, RemoteIngester, ingester_grpc_service};
 pub use service::Ingester;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_catalog::{CatalogState, Commit, UnflushedLogMarker};
+use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
 use tracing::debug;
 
 use crate::error::IngesterError;
@@ -73,7 +73,7 @@ pub(crate) async fn review(
     open_log: impl FnOnce() -> Result<Option<String>, IngesterError>,
 ) -> Result<(), IngesterError> {
     let _turn = head.mark.turn.lock().await;
-    let state = shared.catalog.load_with_quick_loss_check(&head.tenant).await;
+    let state = shared.catalog.load_and_verify_last_commit(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     // Get the name of the open write-ahead log only after locking `turn`. Otherwise a push could meanwhile add a catalog entry (mark) for a
     // newer log, and the code below would remove that entry as obsolete.
@@ -81,7 +81,7 @@ pub(crate) async fn review(
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
     let is_obsolete = |log: &str| !needed.contains(log) && shared.may_close_marks_of(log);
-    let close: Vec<UnflushedLogMarker> =
+    let close: Vec<UnflushedRowsMarker> =
         state.marks.iter().filter(|mark| mark.log_name().is_some_and(is_obsolete)).cloned().collect();
     commit(shared, head, &missing_marks(shared, &state, &needed), &close).await?;
     let next = shared.clock.monotonic() + shared.config.flush_interval;
@@ -96,7 +96,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     if logs.is_empty() {
         return Ok(());
     }
-    let state = shared.catalog.load_without_loss_check(&head.tenant).await;
+    let state = shared.catalog.load_without_detecting_lost_commits(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     commit(shared, head, &missing_marks(shared, &state, &logs), &[]).await?;
     head.mark.state.lock().review_at = Some(shared.clock.monotonic() + shared.config.flush_interval);
@@ -108,7 +108,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
 /// log.
 fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let other_marks = state.marks.iter().filter(|mark| mark.log_name().is_some_and(|log| is_of_another(log, own_log)));
-    let other_marks: BTreeSet<UnflushedLogMarker> = other_marks.cloned().collect();
+    let other_marks: BTreeSet<UnflushedRowsMarker> = other_marks.cloned().collect();
     let mut own = head.mark.state.lock();
     if has_moved || !other_marks.is_subset(&own.other_marks) {
         own.moved_at = Some(shared.clock.monotonic());
@@ -155,7 +155,7 @@ fn needed_logs(
 
 /// Returns a new mark (a catalog entry that directs queries to a log's ingester) for each of the `logs` that lacks one. The caller must
 /// commit them.
-fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedLogMarker> {
+fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedRowsMarker> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_unflushed_log_marker(log)).collect()
 }
@@ -163,8 +163,8 @@ fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<S
 async fn commit(
     shared: &IngesterState,
     head: &TenantHead,
-    open: &[UnflushedLogMarker],
-    close: &[UnflushedLogMarker],
+    open: &[UnflushedRowsMarker],
+    close: &[UnflushedRowsMarker],
 ) -> Result<(), IngesterError> {
     if open.is_empty() && close.is_empty() {
         return Ok(());
@@ -172,7 +172,7 @@ async fn commit(
     let tenant = &head.tenant;
     // This commit only adds or removes marks (entries that direct queries to an ingester). It cannot conflict with other commits, so every
     // `CatalogCommitOutcome` means success.
-    let outcome = shared.catalog.commit(tenant, Commit::for_unflushed_log_markers(open, close)).await;
+    let outcome = shared.catalog.commit(tenant, Commit::for_markers_of_unflushed_rows(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");
     shared.metrics.marks_opened_total.inc_by(open.len() as u64);

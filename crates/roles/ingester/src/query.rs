@@ -2,7 +2,7 @@
 //! last segment whose rows are in those blocks. Only later rows count, so each row is read once (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_debuginfo::{SymbolTablesSeenByQuery, SymbolisedProfileSource};
+use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_engine::{ProfileSourceError, execute_cached};
@@ -28,7 +28,7 @@ pub(crate) async fn answer(
     request: IngesterQuery,
 ) -> Result<PartialResultWithStats, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
-    let names = SymbolTablesSeenByQuery::new(&request.tenant, shared.symboliser.as_ref());
+    let names = PerQuerySymbolTableLookup::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedProfileSource::new(&source, &names, &results);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
-use flamelake_catalog::{CatalogState, Commit, UnflushedLogMarker};
+use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
 use flamelake_journal::{JournalError, LogId, LogStore, StoredLogReader, WriteAheadLogSegment, open_replayable_logs};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
@@ -218,7 +218,7 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
     // commit in the middle is missing.
     let mut listed = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
-            let state = shared.catalog.load_with_full_loss_check(&tenant).await;
+            let state = shared.catalog.load_and_detect_lost_commits(&tenant).await;
             state.map_err(|source| IngesterError::Catalog { tenant, source })
         })
         .buffer_unordered(CONCURRENT_TENANTS);
@@ -411,7 +411,7 @@ fn note_marks(
     state: &CatalogState,
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
-    for log in theirs.filter_map(UnflushedLogMarker::log_name) {
+    for log in theirs.filter_map(UnflushedRowsMarker::log_name) {
         // At startup, claim every log of this ingester that the catalog still directs queries to. This allows the ingester to remove those
         // catalog entries once the logs have no unflushed rows. No rows are overlooked, because the ingester lists its logs again after
         // this step, and replays those that still exist.

@@ -213,7 +213,7 @@ async fn check_watermarks(own: &IngesterState, missing: &str, request: &Ingester
     let tenant: &TenantId = &request.tenant;
     // Load the catalog by listing its files. A normal load reads one version after the other, and stops if a version is lost. It would then
     // miss later blocks, whose log segments are already deleted.
-    let state = own.catalog.load_with_full_loss_check(tenant).await;
+    let state = own.catalog.load_and_detect_lost_commits(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {
         return Ok(());

@@ -14,7 +14,8 @@ mod side;
 mod slices;
 
 use flamelake_analysis::compare::{
-    Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions, compare_profile_sets,
+    Comparison, ComparisonParameters, ComparisonTable, ProfileComparisonOptions, TimeSliceOrProcess,
+    compare_profile_sets,
 };
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
@@ -97,17 +98,17 @@ impl Querier {
             .first()
             .and_then(|id| MeasuredResource::from_profile_type(id))
             .filter(|it| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(it));
-        let mut setup = ComparisonContext { unit, has_two_selections, cost, ..ComparisonContext::default() };
+        let mut setup = ComparisonParameters { unit, has_two_selections, cost, ..ComparisonParameters::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.typical_value_per_sample();
         let mut table = run_blocking(move || ComparisonTable::new(&[old, new], usual_sample)).await?;
         let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
-            table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
+            table = reader.read_slices(table, TimeSliceOrProcess::Slice(side)).await?;
             table = reader
                 .read_processes(
                     table,
-                    ComparisonRowScope::Process(side),
+                    TimeSliceOrProcess::Process(side),
                     sides[side].choose_representative_processes(&sides[1 - side]),
                 )
                 .await?;
@@ -134,7 +135,7 @@ impl Querier {
                 match Box::pin(SideReader::read_coverage(self, caller, &history)).await {
                     Ok(mut earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
-                        table = earlier.read_slices(table, ComparisonRowScope::History).await?;
+                        table = earlier.read_slices(table, TimeSliceOrProcess::History).await?;
                     }
                     Err(error) => {
                         let text = format!("Its history could not be read, so it is not used: {}.", error.message);
@@ -145,7 +146,7 @@ impl Querier {
         }
         let mut found = run_blocking(move || compare_profile_sets(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
-        if let Some((function, explanation)) = found.find_blamed_function_mut()
+        if let Some((function, explanation)) = found.find_main_regression_explanation_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.build_callee_stack_filter())).await
         {
             explanation.choose_source_line(&lines);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{IngesterMembershipSnapshot, IngestersForQueries, StoreGatewayApi};
-use flamelake_catalog::{CatalogState, LogRange};
+use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -252,7 +252,9 @@ impl FanOut {
 /// Reports lost data in the answer. Each range of write-ahead log segments that the catalog records as lost is added to the answer's list
 /// of excluded data.
 fn with_lost_rows(mut answer: PartialResultWithStats, state: &CatalogState) -> PartialResultWithStats {
-    let note = |LogRange { log, from, to, .. }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
+    let note = |WriteAheadLogRange { log, from, to, .. }: &WriteAheadLogRange| {
+        format!("segments {} to {to} of log {log}: lost", from + 1)
+    };
     answer.stats.excluded.extend(state.lost.iter().map(note));
     answer
 }

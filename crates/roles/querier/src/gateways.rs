@@ -204,7 +204,7 @@ impl ShardedStoreGatewayClient {
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
         };
-        query.query.lower_complete_tree_limit(|bytes| bytes / calls);
+        query.query.reduce_max_untruncated_tree_bytes(|bytes| bytes / calls);
         let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
                 warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from another store-gateway");

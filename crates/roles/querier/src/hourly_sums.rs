@@ -126,7 +126,7 @@ impl HourlySums {
         let matchers = selector
             .matchers()
             .iter()
-            .filter(|matcher| blocks.iter().any(|block| block.may_have_dropped_label_tested_by(matcher)));
+            .filter(|matcher| blocks.iter().any(|block| block.may_have_dropped_matcher_label(matcher)));
         if let Some(names) = list(matchers.map(|matcher| matcher.name())) {
             text += &format!(
                 " Sums that were made without the label {names} (hourly_labels) are left out, because the selector needs it."
@@ -143,12 +143,12 @@ impl HourlySums {
 
 /// Returns a selector that matches only single profiles.
 pub(crate) fn without_hourly_sums(selector: &Selector) -> Selector {
-    selector.clone().with_equal(label_name::HOURLY_SUM_WEIGHT, "")
+    selector.clone().with_equal(label_name::LABEL_MARKING_HOURLY_SUMS, "")
 }
 
 /// Whether a selector can match hourly sums. It is false for the result of [`without_hourly_sums`].
 pub(crate) fn reads_hourly_sums(selector: &Selector) -> bool {
-    selector.may_match_series_with_label(label_name::HOURLY_SUM_WEIGHT, "100")
+    selector.may_match_series_with_label(label_name::LABEL_MARKING_HOURLY_SUMS, "100")
 }
 
 /// Quotes the first few label names, escapes them to ASCII, and joins them with "or". Returns `None` for an empty list.

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Release};
-use flamelake_analysis::overview::level::UsualTimeSeriesLevel;
+use flamelake_analysis::overview::level::TimeSeriesMedianAndSpread;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic, measurement_display_name};
 use flamelake_analysis::overview::{
     EndpointOrPodCostShare, EndpointOrPodCosts, InvestigationHint, MeasurementOverview, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::LabelGroupRow;
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use futures::future::{BoxFuture, try_join_all};
 
@@ -141,7 +141,7 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
 /// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
 /// and its costs by endpoint and pod.
 async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
-    let pod_label = source.find_label(LabelMeaning::list_label_names(&LabelMeaning::PROCESS_IDENTITY));
+    let pod_label = source.find_label(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY));
     let measured = source.measure_without_idle_threads(pod_label).await?;
     let source = &source.with_stacks(&measured.stacks);
     let total = measured.totals.total();
@@ -158,7 +158,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
         total,
         step_ms,
         timestamps: measured.totals.readings.timestamps(),
-        series: measured.totals.values_by_time_step(None),
+        series: measured.totals.chart_values_by_time_step(None),
         usual: usual.map(|level| level.value),
         deviations,
         to: source.destination(),
@@ -188,9 +188,10 @@ async fn read_usual<'a>(
     source: &KindProfiles<'a>,
     points: &[(i64, f64)],
     step_ms: i64,
-) -> Result<(Option<UsualTimeSeriesLevel>, KindProfiles<'a>), StatusError> {
-    let level_of =
-        |points: &[(i64, f64)]| UsualTimeSeriesLevel::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
+) -> Result<(Option<TimeSeriesMedianAndSpread>, KindProfiles<'a>), StatusError> {
+    let level_of = |points: &[(i64, f64)]| {
+        TimeSeriesMedianAndSpread::from_values(&Vec::from_iter(points.iter().map(|point| point.1)))
+    };
     let (start, end) = source.range();
     if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
         let yesterday = source.within(start - DAY_MS, end - DAY_MS);

@@ -49,7 +49,9 @@ impl Catalog for CatalogStore {
     }
 
     async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        self.load_without_loss_check(tenant).await.map_err(|error| StatusError::from_error_with_code(&error))
+        self.load_without_detecting_lost_commits(tenant)
+            .await
+            .map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
@@ -112,7 +114,7 @@ impl Plan {
                 // label `pod`, although the sum may include profiles of pod `a`.
                 let selector = &query.selection().selector;
                 let lost = Vec::from_iter(
-                    selector.matchers().iter().filter(|matcher| block.may_have_dropped_label_tested_by(matcher)),
+                    selector.matchers().iter().filter(|matcher| block.may_have_dropped_matcher_label(matcher)),
                 );
                 if lost.is_empty() {
                     blocks.push(ulid.to_string());

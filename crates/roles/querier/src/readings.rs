@@ -177,7 +177,7 @@ fn with_groups(
     if input.has_steps() {
         report.step_ms = totals.readings.step_ms();
         report.timestamps = totals.readings.timestamps();
-        report.series = totals.values_by_time_step(None);
+        report.series = totals.chart_values_by_time_step(None);
     }
     if input.has(OptionalReportPart::Sums) {
         report.sums = totals.sample_sums_by_time_step(None);
@@ -188,7 +188,7 @@ fn with_groups(
     check_values(groups.len(), "groups", report.timestamps.len())?;
     for (group, mut row) in groups {
         if input.has(OptionalReportPart::Series) {
-            row.series = totals.values_by_time_step(Some(&group));
+            row.series = totals.chart_values_by_time_step(Some(&group));
         }
         if input.has(OptionalReportPart::Sums) {
             row.sums = totals.sample_sums_by_time_step(Some(&group));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::FastEncodingStacktracesResponse;
+use flamelake_api::StacktracesResponseWithFastEncoder;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
@@ -51,13 +51,18 @@ impl Querier {
     ///
     /// `async_stacktrace_merger` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true
     /// if the server also offers recording rules.
-    pub fn rpc_routes(&self, async_stacktrace_merger: Option<Arc<dyn StacktraceMerger>>, has_recording_rules: bool) -> RpcRouter {
+    pub fn rpc_routes(
+        &self,
+        async_stacktrace_merger: Option<Arc<dyn StacktraceMerger>>,
+        has_recording_rules: bool,
+    ) -> RpcRouter {
         let router = about::rpc(has_recording_rules);
         let router = method!(router, self, "ProfileTypes", profile_types);
         let router = method!(router, self, "LabelNames", label_names);
         let router = method!(router, self, "LabelValues", label_values);
         let router = method!(router, self, "Series", series_labels);
-        let router = stacktraces(router, self.clone(), async_stacktrace_merger.unwrap_or_else(|| Arc::new(self.clone())));
+        let router =
+            stacktraces(router, self.clone(), async_stacktrace_merger.unwrap_or_else(|| Arc::new(self.clone())));
         let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
         let export = in_turn!(self, "SelectMergeProfile", merge_profile);
         let router = router.with_unary_method_returning_protobuf_bytes(
@@ -88,7 +93,7 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn StacktraceM
                 Ok(answers
                     .merge_stacktraces(context.tenants.as_slice(), request)
                     .await?
-                    .map(FastEncodingStacktracesResponse))
+                    .map(StacktracesResponseWithFastEncoder))
             })
         },
     )

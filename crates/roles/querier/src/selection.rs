@@ -18,7 +18,7 @@ use flamelake_analysis::report::ScaledFlameGraph;
 use flamelake_analysis::step_costs::CostsByTimeStep;
 use flamelake_analysis::totals::IncludedSamples;
 use flamelake_analysis::weighted_tree::{
-    WeightedTree, scale_down_for_javascript, to_integer_weights, tree_view_to_flame_graph,
+    WeightedTree, scale_down_for_javascript, to_integer_weights_and_scale, tree_view_to_flame_graph,
 };
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::function_sums::SelfAndTotalByFunction;
@@ -326,7 +326,7 @@ impl<'a> ResolvedSelection<'a> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
         // addition. `scale` converts the result back.
-        let Some((weights, scale)) = to_integer_weights(&factors, sum) else { return Ok(None) };
+        let Some((weights, scale)) = to_integer_weights_and_scale(&factors, sum) else { return Ok(None) };
         let side = self
             .groups
             .iter()

@@ -12,12 +12,13 @@ use std::sync::{Arc, Weak};
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_debuginfo::SymbolTablesSeenByQuery;
+use flamelake_debuginfo::PerQuerySymbolTableLookup;
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats};
 use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    CacheKey, CacheableQueryResult, QueryCacheHandle, ServiceSampleSums, ServiceSampleSumsBuilder, query_needs_symbols,
+    CacheKey, CacheableQueryResult, QueryCacheHandle, ServiceCostsPerStack, ServiceCostsPerStackBuilder,
+    query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -139,7 +140,7 @@ impl Subquery {
     async fn new(
         outlines: &[Arc<BlockOutline>],
         query: &PartialQuery,
-        names: &SymbolTablesSeenByQuery,
+        names: &PerQuerySymbolTableLookup,
     ) -> Result<Option<Self>, StatusError> {
         let Some(range) = find_range(outlines, query) else { return Ok(None) };
         let is_lasting = outlines[0].is_lasting;
@@ -154,7 +155,7 @@ impl Subquery {
         };
         let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
         let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
-        let names_version = names.cache_key_for_build_ids(&list_build_ids(outlines, query)).await?;
+        let names_version = names.cache_key_from_table_versions(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let PartialQuery::FunctionSeries(series) = query { find_only_point(series) } else { None };
         Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
@@ -241,7 +242,7 @@ pub(crate) fn cache_block_outline(cache: &QueryCacheHandle, block: &BlockMeta) {
 /// ascending order.
 pub(crate) async fn choose_subqueries(
     cache: &QueryCacheHandle,
-    names: &SymbolTablesSeenByQuery,
+    names: &PerQuerySymbolTableLookup,
     blocks: &[Ulid],
     query: &PartialQuery,
 ) -> Result<Vec<Subquery>, StatusError> {
@@ -307,7 +308,7 @@ impl AnswerCache {
         let mut result = match (&kept.0.result, query) {
             (PartialResult::TreeSet(trees), PartialQuery::TreeSet { demand, .. }) => {
                 let keeper: Arc<dyn Any + Send + Sync> = Arc::<CachedAnswer>::clone(&kept);
-                PartialResult::TreeSet(Box::new(trees.clone_from_cache(demand.clone(), &keeper)))
+                PartialResult::TreeSet(Box::new(trees.clone_referencing_cache_entry(demand.clone(), &keeper)))
             }
             (other, _) => other.clone(),
         };
@@ -321,9 +322,10 @@ impl AnswerCache {
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSampleSumsBuilder> {
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceCostsPerStackBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
-        ServiceSampleSumsBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
+        ServiceCostsPerStackBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
+            .filter(|_| is_worth)
     }
 
     /// Returns a service's samples summed by stack, from the cache if possible. Otherwise it runs `build`, which returns the sum and
@@ -334,10 +336,10 @@ impl AnswerCache {
         &self,
         cache: &QueryCacheHandle,
         subquery: &Subquery,
-        builder: &ServiceSampleSumsBuilder,
-        build: impl Future<Output = Result<(ServiceSampleSums, bool), StatusError>>,
-    ) -> Result<Arc<ServiceSampleSums>, StatusError> {
-        let key = make_key(subquery.sources, builder.query_for_samples_to_sum());
+        builder: &ServiceCostsPerStackBuilder,
+        build: impl Future<Output = Result<(ServiceCostsPerStack, bool), StatusError>>,
+    ) -> Result<Arc<ServiceCostsPerStack>, StatusError> {
+        let key = make_key(subquery.sources, builder.input_query());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
             return Ok(sum);
@@ -354,7 +356,7 @@ impl AnswerCache {
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
     pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<ServiceSampleSums>(make_key(subquery.sources, builder.query_for_samples_to_sum()));
+            cache.get::<ServiceCostsPerStack>(make_key(subquery.sources, builder.input_query()));
         }
     }
 

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
-use flamelake_debuginfo::{SymbolTablesSeenByQuery, SymbolisedProfileSource};
+use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlockReadPlan, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, ServiceSampleSumsBuilder, execute,
-    execute_cached, partitions_with_cached_sums,
+    BlockReadPlan, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, ServiceCostsPerStackBuilder, execute,
+    execute_cached, partitions_with_cached_call_trees,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
@@ -47,7 +47,7 @@ pub(crate) async fn query(
     let read = BlockRead {
         shared: Arc::clone(shared),
         results: shared.results.begin_query(&tenant, shared.clock.monotonic()),
-        names: Arc::new(SymbolTablesSeenByQuery::new(&tenant, shared.symboliser.as_ref())),
+        names: Arc::new(PerQuerySymbolTableLookup::new(&tenant, shared.symboliser.as_ref())),
         tenant,
         query: Arc::new(query),
         exclude_missing,
@@ -74,13 +74,13 @@ pub(crate) async fn query(
 struct BlockRead {
     shared: Arc<GatewayState>,
     results: QueryCacheHandle,
-    names: Arc<SymbolTablesSeenByQuery>,
+    names: Arc<PerQuerySymbolTableLookup>,
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
-    sum: Option<Arc<ServiceSampleSumsBuilder>>,
+    sum: Option<Arc<ServiceCostsPerStackBuilder>>,
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
@@ -275,7 +275,7 @@ async fn execute_block(
     cache_block_outline(&read.results, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
-    let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.query_for_samples_to_sum()));
+    let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.input_query()));
     let mut unread = list_selected_services(&reader.meta().partitions[selected.clone()], &query);
     let mut parts = PartialAnswers::default();
     let planning = async {
@@ -321,7 +321,8 @@ async fn answer_from_sums(
     let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.are_series_cached(*part)));
     let candidates = PartitionSubsetView::new(reader, &summed);
     let found =
-        partitions_with_cached_sums(&SymbolisedProfileSource::new(&candidates, names, results), query, results).await?;
+        partitions_with_cached_call_trees(&SymbolisedProfileSource::new(&candidates, names, results), query, results)
+            .await?;
     summed.retain(|part| found.binary_search(&u32::from(*part)).is_ok());
     unread.retain(|part| summed.binary_search(part).is_err());
     let mut parts = PartialAnswers::default();

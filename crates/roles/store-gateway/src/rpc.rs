@@ -48,9 +48,10 @@ impl StoreGatewayService for StoreGatewayRpc {
         let (request, timeout) = peer::accept_peer_request(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
-        let chunks =
-            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || encode_answer_as_chunks(answer))
-                .await;
+        let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
+            encode_answer_as_chunks(answer)
+        })
+        .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 }
@@ -80,7 +81,7 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.lower_complete_tree_limit(|_| bytes_max / 8 * 7);
+        request.query.reduce_max_untruncated_tree_bytes(|_| bytes_max / 8 * 7);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);
@@ -89,6 +90,7 @@ impl StoreGatewayApi for RemoteStoreGateway {
             assembler.add_chunk(piece)?;
             charge.resize_to_bytes(assembler.decoded_bytes_estimate()).await;
         }
-        large_answers::run_inline_if_small(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
+        large_answers::offload_to_thread_if_large(assembler.decoded_bytes_estimate(), move || assembler.finish())
+            .await?
     }
 }

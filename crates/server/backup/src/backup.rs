@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
-use flamelake_admin::TenantDirectoryCopy;
+use flamelake_admin::TenantsAndTokensSnapshot;
 use flamelake_model::TenantId;
 use futures::future::LocalBoxFuture;
 use futures::stream::{self, StreamExt as _};
@@ -72,7 +72,7 @@ struct Run<'a> {
     is_foreign: bool,
     at_ms: i64,
     /// The tenants and tokens of the storage.
-    directory: TenantDirectoryCopy,
+    directory: TenantsAndTokensSnapshot,
     /// The rows read from the storage's write-ahead logs.
     spool: Spool,
     /// When each tenant was last restored into the storage, in Unix milliseconds.
@@ -110,7 +110,7 @@ impl<'a> BackupRequest<'a> {
             earlier: history.manifests.last().cloned().unwrap_or_default(),
             is_foreign: false,
             at_ms: self.storage.now_ms(),
-            directory: TenantDirectoryCopy::read(&self.storage.bucket).await?,
+            directory: TenantsAndTokensSnapshot::read(&self.storage.bucket).await?,
             // Read the write-ahead logs before any catalog. If a row is flushed in between, the catalog lists its block, so the row cannot
             // be missed.
             spool: Spool::read_logs(self.storage, &self.tenants, self.report).await?,
@@ -170,10 +170,10 @@ impl Run<'_> {
         let copied: Vec<_> = stream::iter(&stored).map(copy).buffer_unordered(TENANTS_AT_ONCE).collect().await;
         // Read the list of tenants and tokens again, so that the snapshot includes the tokens that were revoked and the tenants that were
         // erased during a long run.
-        let directory = TenantDirectoryCopy::read(&self.request.storage.bucket).await?;
+        let directory = TenantsAndTokensSnapshot::read(&self.request.storage.bucket).await?;
         for (tenant, outcome) in copied {
             match outcome {
-                Ok(part) if directory.was_erased_since(&tenant, &part.settings) => {
+                Ok(part) if directory.was_tenant_erased_after_reading(&tenant, &part.settings) => {
                     self.fail(&mut manifest, tenant.as_str(), &anyhow!("the tenant was erased during the backup"));
                 }
                 Ok(part) => {
@@ -274,7 +274,7 @@ impl Run<'_> {
                 "{tenant}: the tenant was erased, and is removed from the backup when its older snapshots expire"
             ));
             manifest.tenants.remove(tenant.as_str());
-            manifest.erased.insert(tenant.to_string(), part.settings.name_reuse_count());
+            manifest.erased.insert(tenant.to_string(), part.settings.earlier_tenants_with_same_name());
         } else if is_covered {
             // The storage may have lost the tenant by accident, so keep the tenant's backup.
             report.note(format!("{tenant}: the storage no longer has this tenant, so its last backup is kept"));
@@ -288,8 +288,9 @@ impl Run<'_> {
 
     fn was_erased(&self, tenant: &TenantId, part: &Part) -> bool {
         let now = self.directory.tenant_settings(tenant);
-        let life = part.settings.name_reuse_count();
-        now.name_reuse_count() > life || (now.name_reuse_count() == life && now.has_erasure_begun())
+        let life = part.settings.earlier_tenants_with_same_name();
+        now.earlier_tenants_with_same_name() > life
+            || (now.earlier_tenants_with_same_name() == life && now.has_erasure_begun())
     }
 
     /// Returns for how many milliseconds the backup keeps old copies of `owner`. `owner` is a tenant's name, or `@directory` for the list

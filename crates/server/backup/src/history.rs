@@ -1,7 +1,7 @@
 //! Reads the list of snapshots in a backup. A plain copy without manifests is treated as a single snapshot.
 
 use anyhow::bail;
-use flamelake_admin::TenantDirectoryCopy;
+use flamelake_admin::TenantsAndTokensSnapshot;
 use flamelake_catalog::CatalogState;
 use flamelake_model::{ErrorCode, TenantId};
 
@@ -98,9 +98,9 @@ impl<'a> History<'a> {
 
     /// Reads the list of tenants and tokens, and returns an empty list if it is damaged. A restore reads it again later, and reports the
     /// damage then.
-    async fn read_directory_if_intact(&self) -> anyhow::Result<TenantDirectoryCopy> {
-        match TenantDirectoryCopy::read(&self.place.bucket).await {
-            Err(error) if error.code == ErrorCode::DataLoss => Ok(TenantDirectoryCopy::default()),
+    async fn read_directory_if_intact(&self) -> anyhow::Result<TenantsAndTokensSnapshot> {
+        match TenantsAndTokensSnapshot::read(&self.place.bucket).await {
+            Err(error) if error.code == ErrorCode::DataLoss => Ok(TenantsAndTokensSnapshot::default()),
             read => Ok(read?),
         }
     }
@@ -119,11 +119,13 @@ impl<'a> History<'a> {
     /// explains how to select each one with `--at`.
     pub(crate) fn describe_lives(&self, tenant: &str) -> Option<String> {
         let versions = self.list_versions(tenant);
-        let lives = versions.chunk_by(|a, b| a.part.settings.name_reuse_count() == b.part.settings.name_reuse_count());
+        let lives = versions.chunk_by(|a, b| {
+            a.part.settings.earlier_tenants_with_same_name() == b.part.settings.earlier_tenants_with_same_name()
+        });
         let describe = |version: &PartVersion<'_>| {
             format!(
                 "life {} with --at {}",
-                version.part.settings.name_reuse_count(),
+                version.part.settings.earlier_tenants_with_same_name(),
                 format_timestamp(version.date().at_ms)
             )
         };
@@ -153,9 +155,12 @@ impl<'a> History<'a> {
     /// Reads the list of tenants and tokens from the manifest entry `part`. Also returns the objects that hold its change history and the
     /// usage records. If the backup is a file-by-file copy of a bucket, `part` has no index, so everything is read from the paths that
     /// servers use.
-    pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(TenantDirectoryCopy, Vec<IndexEntry>)> {
+    pub(crate) async fn read_directory(
+        &self,
+        part: &Part,
+    ) -> anyhow::Result<(TenantsAndTokensSnapshot, Vec<IndexEntry>)> {
         let index = if part.index.is_empty() {
-            let directory = match TenantDirectoryCopy::read(&self.place.bucket).await {
+            let directory = match TenantsAndTokensSnapshot::read(&self.place.bucket).await {
                 Err(error) if error.code == ErrorCode::DataLoss => bail!(DamagedObject(error.message)),
                 read => read?,
             };

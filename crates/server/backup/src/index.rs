@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, anyhow, ensure};
 use bytes::Bytes;
-use flamelake_admin::TenantDirectoryCopy;
+use flamelake_admin::TenantsAndTokensSnapshot;
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_object_storage::{Bucket, StoredObjectMetadata};
@@ -121,7 +121,7 @@ impl Index {
             .map_err(|why| anyhow!("cannot read the tenant's catalog from the snapshot: {why}"))
     }
 
-    pub(crate) fn directory(&self) -> anyhow::Result<TenantDirectoryCopy> {
+    pub(crate) fn directory(&self) -> anyhow::Result<TenantsAndTokensSnapshot> {
         serde_json::from_str(&self.state).context("cannot read the tenants and tokens from the snapshot")
     }
 

@@ -2,7 +2,7 @@
 //! file-by-file copy of it, and a backup without manifests. The listed objects are not read, so the results have no checksums.
 
 use anyhow::{bail, ensure};
-use flamelake_admin::TenantDirectoryCopy;
+use flamelake_admin::TenantsAndTokensSnapshot;
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::{self, EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX};
 use flamelake_model::TenantId;
@@ -103,9 +103,9 @@ impl DataLocation {
 
     /// Lists what a snapshot must copy besides the tenants' data. That is the list of tenants and tokens in `directory`, the stored changes
     /// that led to this list, and the usage records.
-    pub(crate) async fn list_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Index> {
+    pub(crate) async fn list_directory(&self, directory: &TenantsAndTokensSnapshot) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
-        entries.retain(|entry| !directory.is_newer_change_key(&entry.key));
+        entries.retain(|entry| !directory.predates_stored_change(&entry.key));
         let objects = entries.into_iter().map(IndexEntry::from_listing).collect();
         Ok(Index { state: serde_json::to_string(directory)?, objects, ..Index::default() })
     }

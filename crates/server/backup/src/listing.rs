@@ -89,7 +89,7 @@ fn summarise(manifest: &Manifest, is_wanted: &dyn Fn(&str) -> bool) -> SnapshotS
         source: manifest.source.clone(),
         profiles: parts().map(|(name, part)| (name.clone(), part.profiles)).collect(),
         bytes: parts().map(|(_, part)| part.bytes).sum(),
-        lives: parts().map(|(name, part)| (name.clone(), part.settings.name_reuse_count())).collect(),
+        lives: parts().map(|(name, part)| (name.clone(), part.settings.earlier_tenants_with_same_name())).collect(),
         older: older.map(|(name, part)| (name.clone(), part.at_ms)).collect(),
         failures,
     }

@@ -1,7 +1,9 @@
 //! Verifies and copies whole blocks. `block.json` has the checksums of the other files, and marks the block as complete.
 
 use bytes::Bytes;
-use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, LogRange, Ulid, add_checksum_to_json};
+use flamelake_block::meta::{
+    BLOCK_META_FILE_NAME, BlockMeta, FileMeta, Ulid, WriteAheadLogRange, add_checksum_to_json,
+};
 use flamelake_block::writer::block_folder;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -67,7 +69,7 @@ impl StoredBlock {
 
     /// Returns this block with new metadata for storing it at `address`. The metadata makes it look like a block that an ingester has
     /// flushed from the log segments in `range`. Nothing is written.
-    pub(crate) fn to_flush(&self, address: BlockAddress<'_>, range: LogRange) -> anyhow::Result<Self> {
+    pub(crate) fn to_flush(&self, address: BlockAddress<'_>, range: WriteAheadLogRange) -> anyhow::Result<Self> {
         // Edit the metadata as plain JSON, because `BlockMeta` would drop the copies of the Parquet footers.
         let mut fields: Map<String, Value> = serde_json::from_slice(&self.description)?;
         fields.retain(|name, _| name != "crc32c" && name != "is_split");

@@ -162,7 +162,7 @@ impl Cluster {
     }
 
     /// Returns when another process has registered with this process's id.
-    pub async fn wait_for_id_takeover(&self) {
+    pub async fn wait_until_replaced_in_ring(&self) {
         self.registration.superseded().await;
     }
 

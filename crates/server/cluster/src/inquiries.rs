@@ -21,7 +21,7 @@ const ANSWER_BYTES_MAX: usize = 128 << 20;
 
 /// Sends broadcast requests to the members of the ring, and handles such requests from other members.
 #[derive(Debug)]
-pub struct RingBroadcaster {
+pub struct ClusterRequestBroadcaster {
     ring: RingHandle,
     own_id: MemberId,
     peers: PeerChannels,
@@ -29,7 +29,7 @@ pub struct RingBroadcaster {
     respondents: Mutex<BTreeMap<u32, Weak<dyn BroadcastHandler>>>,
 }
 
-impl RingBroadcaster {
+impl ClusterRequestBroadcaster {
     /// Creates the broadcaster. It cannot answer requests from other members until a handler for their topic is added with
     /// [`register_topic_handler`](Self::register_topic_handler).
     pub fn new(ring: RingHandle, local_member_id: MemberId, peer_channels: PeerChannels) -> Arc<Self> {
@@ -42,7 +42,7 @@ impl RingBroadcaster {
     }
 
     /// Returns the gRPC service that receives broadcast requests from other members. It is served on the internal port.
-    pub fn into_grpc_service(self: Arc<Self>) -> InquiryServiceServer<Self> {
+    pub fn into_broadcast_receiving_service(self: Arc<Self>) -> InquiryServiceServer<Self> {
         InquiryServiceServer::from_arc(self)
     }
 
@@ -67,7 +67,7 @@ impl RingBroadcaster {
 }
 
 #[async_trait]
-impl Broadcaster for RingBroadcaster {
+impl Broadcaster for ClusterRequestBroadcaster {
     async fn ask_in_json(
         &self,
         topic: BroadcastTopic,
@@ -94,7 +94,7 @@ impl Broadcaster for RingBroadcaster {
 }
 
 #[async_trait]
-impl InquiryService for RingBroadcaster {
+impl InquiryService for ClusterRequestBroadcaster {
     async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
         let (v1::AskRequest { topic, json }, timeout) = peer::accept_peer_request(request)?;
         let answer = async {

@@ -20,7 +20,7 @@ mod inquiries;
 
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
 pub use grpc::GrpcMemberConnector;
-pub use inquiries::RingBroadcaster;
+pub use inquiries::ClusterRequestBroadcaster;
 pub use lifecycle::{LifecycleError, ProcessLifecycle};
 pub use member_rpc::member_list_grpc_service;
 pub use members::RingMembers;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterMembershipSnapshot,
-    IngesterQueryApi, IngestersForDeletes, IngestersForPushes, IngestersForQueries, StoreGatewayApi,
+    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
+    IngesterMembershipSnapshot, IngesterQueryApi, IngestersForPushes, IngestersForQueries, StoreGatewayApi,
     StoreGatewayLocator,
 };
 use flamelake_model::{StatusError, TenantId};
@@ -226,7 +226,7 @@ impl IngestersForPushes for RingMembers {
 }
 
 #[async_trait]
-impl IngestersForDeletes for RingMembers {
+impl IngesterDiscoveryForDeletes for RingMembers {
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         // Make sure that this process knows every ingester, by asking the known ingesters for their member lists. A new ingester waits for
         // the other ingesters to know it before it accepts pushes, but does not wait for compactors. So a compactor's own list may lack an

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_ingester::RingRegistrar;
 use flamelake_ring::{
-    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, Membership, PublishedMemberState,
+    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, MemberStateSharedWithPeers, Membership,
     RingError, RingHandle,
 };
 use flamelake_runtime::clock::SharedClock;
@@ -79,9 +79,9 @@ impl Registration {
         }
     }
 
-    pub(crate) async fn publish(&self, announcement: &PublishedMemberState) -> Result<(), RingError> {
+    pub(crate) async fn publish(&self, announcement: &MemberStateSharedWithPeers) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
-            Some(membership) => membership.publish_announcement(announcement).await,
+            Some(membership) => membership.publish_member_state(announcement).await,
             None => Ok(()),
         }
     }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
 use flamelake_object_storage::{
-    BUCKET_VERSIONING_WARNING, Bucket, BucketDependencies, PutIfAbsentArbiter, PutIfAbsentArbiterError,
+    BUCKET_VERSIONING_WARNING, Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError,
 };
-use flamelake_ring::EtcdNameClaimRegistry;
+use flamelake_ring::EtcdFirstWriterWinsRegistry;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 use prometheus::Registry;
@@ -34,7 +34,7 @@ pub(crate) fn open_bucket(
     if settings.journal.arbiter.is_empty() {
         return Ok(bucket);
     }
-    let names = EtcdNameClaimRegistry::new(&settings.ring, Arc::clone(clock))?;
+    let names = EtcdFirstWriterWinsRegistry::new(&settings.ring, Arc::clone(clock))?;
     Ok(bucket.with_put_if_absent_arbiter(Arc::new(EtcdArbiter(names))))
 }
 
@@ -107,7 +107,7 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
 /// Removes the etcd entries and the objects that interrupted writes have left behind. Does nothing unless `log.arbiter` is `etcd`. After a
 /// failure, the next start tries again.
 async fn sweep(bucket: &Bucket) {
-    match bucket.clean_up_unfinished_creates(ABANDONED_AFTER).await {
+    match bucket.clean_up_after_interrupted_puts(ABANDONED_AFTER).await {
         Ok((0, 0)) => {}
         Ok((names, objects)) => {
             info!(names, objects, "removed the leftovers of interrupted writes from etcd and the bucket")
@@ -144,19 +144,19 @@ pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
 }
 
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNameClaimRegistry);
+struct EtcdArbiter(EtcdFirstWriterWinsRegistry);
 
 #[async_trait]
-impl PutIfAbsentArbiter for EtcdArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
+impl ConcurrentWriteArbiter for EtcdArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError> {
         Ok(self.0.claim_name_and_return_winner(name, holder).await?)
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
+    async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError> {
         Ok(self.0.release_name(name, holder).await?)
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
+    async fn bindings(&self) -> Result<Vec<(String, String)>, ConcurrentWriteArbiterError> {
         Ok(self.0.list_names_and_claimants().await?)
     }
 }

@@ -16,7 +16,7 @@ use flamelake_backup::{
     RestoredProfileCounts, SnapshotSummary, format_timestamp, list_snapshots,
 };
 use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
-use flamelake_journal::{FileLogStore, JournalMetrics, LogStore, ObjectLogStore, log_folder};
+use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogStore, log_folder};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, backup_status};
 use flamelake_ring::{MemberStoreKeyChange, open_member_store};
@@ -212,7 +212,7 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         }
     }
     let in_bucket =
-        ObjectLogStore::new(bucket.clone(), settings.journal.tombstone_keep, Arc::clone(&clock), metrics.clone());
+        BucketLogStore::new(bucket.clone(), settings.journal.tombstone_keep, Arc::clone(&clock), metrics.clone());
     let mut logs: Vec<Arc<dyn LogStore>> = vec![Arc::new(in_bucket)];
     for folder in folders.into_iter().map(|folder| folder.canonicalize().unwrap_or(folder)).collect::<BTreeSet<_>>() {
         logs.push(Arc::new(FileLogStore::open_read_only(&folder, Arc::clone(&clock), metrics.clone())));

@@ -15,7 +15,7 @@ use flamelake_config::{
 };
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
-use flamelake_ring::{ClusterRole, EtcdNameClaimRegistry};
+use flamelake_ring::{ClusterRole, EtcdFirstWriterWinsRegistry};
 use flamelake_rpc::tls::ListenerTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;
@@ -115,7 +115,7 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
 fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     let clock = SystemClock::shared();
     if settings.has_peers() {
-        EtcdNameClaimRegistry::new(&settings.ring, Arc::clone(&clock))?;
+        EtcdFirstWriterWinsRegistry::new(&settings.ring, Arc::clone(&clock))?;
     }
     // Check the clients for source code, findings and recording rules only in a querier. The Helm chart gives all roles the same
     // configuration file, but gives these clients' secrets only to queriers.
@@ -177,7 +177,7 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
     // Refuse an unquoted folder name that YAML reads as a number, such as `1.10`. Earlier Flamelake releases stored the data in `1.1` in
     // that case. Using `1.10` now would silently switch an existing installation to an empty folder.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
-        if let Some((written, number)) = values.value_as_written_and_as_yaml_number(key) {
+        if let Some((written, number)) = values.original_and_normalised_number_text(key) {
             bail!(
                 "{key} is {written} in {}, which YAML reads as the number {number}, so the folder name is ambiguous. \
                  Put the name in quotes: \"{written}\", or \"{number}\" if an earlier release already stored your data under that name",

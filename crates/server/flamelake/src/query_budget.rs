@@ -61,7 +61,7 @@ impl Collector for BudgetMetrics {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let _updating = self.updating.lock();
-        let (restarts, refusals) = self.budget.restart_and_refusal_counts();
+        let (restarts, refusals) = self.budget.restarted_and_refused_query_counts();
         self.bytes.set(i64::try_from(self.budget.reserved_bytes()).unwrap_or(i64::MAX));
         self.restarts.inc_by(restarts - self.restarts.get());
         self.refusals.inc_by(refusals - self.refusals.get());

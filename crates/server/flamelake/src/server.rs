@@ -211,7 +211,7 @@ fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Conf
 async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
         signal = wait_for_sigterm_or_sigint() => signal.unwrap_or("signals cannot be received"),
-        () = cluster.wait_for_id_takeover() => "another process uses the same ring.instance-id",
+        () = cluster.wait_until_replaced_in_ring() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
 }

@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterQueryApi, IngestersForDeletes, IngestersForQueries,
-    StandaloneIngester, StoreGatewayApi,
+    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi,
+    IngestersForQueries, SoleIngester, StoreGatewayApi,
 };
 use flamelake_auth::TokensFile;
-use flamelake_cluster::{Cluster, RingBroadcaster, member_list_grpc_service};
+use flamelake_cluster::{Cluster, ClusterRequestBroadcaster, member_list_grpc_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
 use flamelake_rpc::PortRoutes;
@@ -55,7 +55,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
     let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;
     let peers = PeerChannels::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
-    let inquiries = RingBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
+    let inquiries = ClusterRequestBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
     let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
     let (store, fetching_symbols) = store::open(&deps, &limits).await?;
     // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
@@ -95,7 +95,7 @@ struct Deps<'a> {
     clock: &'a SharedClock,
     registry: &'a Registry,
     limits: Arc<dyn LimitsSource>,
-    inquiries: Arc<RingBroadcaster>,
+    inquiries: Arc<ClusterRequestBroadcaster>,
 }
 
 impl Deps<'_> {
@@ -117,7 +117,7 @@ impl LocalRoles {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterQueryApi> = Arc::clone(ingester) as _;
-                Arc::new(StandaloneIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
+                Arc::new(SoleIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -125,11 +125,11 @@ impl LocalRoles {
 
     /// Returns the ingesters that a delete request asks to write their in-memory rows to blocks. Outside a cluster, that is only the
     /// ingester of this process.
-    fn admin_targets(&self, cluster: &Cluster) -> Arc<dyn IngestersForDeletes> {
+    fn admin_targets(&self, cluster: &Cluster) -> Arc<dyn IngesterDiscoveryForDeletes> {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterAdminApi> = Arc::clone(ingester) as _;
-                Arc::new(StandaloneIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
+                Arc::new(SoleIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }

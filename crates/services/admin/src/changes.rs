@@ -1,7 +1,7 @@
 //! Stores the tenants and tokens as a sequence of numbered changes. Changes are never deleted. So their numbers are never reused, and they
 //! also serve as the audit trail.
 
-use flamelake_api::roles::inquiry::encode_broadcast_json;
+use flamelake_api::roles::inquiry::encode_cluster_message_as_json;
 use flamelake_block::meta::{add_checksum_to_json, has_valid_json_checksum};
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
 use flamelake_object_storage::{Bucket, StorageError};
@@ -96,7 +96,7 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
 pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool, StatusError> {
     change.format = FORMAT;
     bucket
-        .put_if_absent(&key(change.version), add_checksum_to_json(&encode_broadcast_json(change)).into())
+        .put_if_absent(&key(change.version), add_checksum_to_json(&encode_cluster_message_as_json(change)).into())
         .await
         .map_err(to_status)?;
     // Read the change back to find out who wrote it. "Already exists" does not prove that another writer was first: this write may have
@@ -108,7 +108,7 @@ pub(crate) async fn write_version_marker(bucket: &Bucket, version: u64) -> Resul
     let written = if version == 0 {
         bucket.delete(VERSION_MARKER).await
     } else {
-        bucket.put(VERSION_MARKER, encode_broadcast_json(&version).into()).await
+        bucket.put(VERSION_MARKER, encode_cluster_message_as_json(&version).into()).await
     };
     written.map_err(to_status)
 }

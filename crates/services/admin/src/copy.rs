@@ -17,7 +17,7 @@ pub(crate) const RESTORE_AUTHOR: &str = "flamelake admin restore";
 
 /// A copy of all tenants and tokens, as they were at one version of their stored list (the directory).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct TenantDirectoryCopy {
+pub struct TenantsAndTokensSnapshot {
     /// The number of the last change to the tenants and tokens that this copy includes. 0 if they have never been changed.
     version: u64,
     /// The random id of the last change that this copy includes.
@@ -27,7 +27,7 @@ pub struct TenantDirectoryCopy {
     pub(crate) records: Records,
 }
 
-impl TenantDirectoryCopy {
+impl TenantsAndTokensSnapshot {
     /// Reads the tenants and tokens from a bucket. Fails with `DataLoss` if a stored change that is needed to rebuild them is missing or
     /// damaged.
     #[boxed]
@@ -51,9 +51,10 @@ impl TenantDirectoryCopy {
     }
 
     /// Whether the tenant's data was erased after `earlier_settings` was read.
-    pub fn was_erased_since(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
+    pub fn was_tenant_erased_after_reading(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
         let now = self.tenant_settings(tenant);
-        now.has_erasure_begun() || now.name_reuse_count() != earlier_settings.name_reuse_count()
+        now.has_erasure_begun()
+            || now.earlier_tenants_with_same_name() != earlier_settings.earlier_tenants_with_same_name()
     }
 
     /// Whether any unrevoked token lists the tenant.
@@ -68,12 +69,12 @@ impl TenantDirectoryCopy {
     }
 
     /// Whether both copies have the same tenants and tokens. Their versions are ignored.
-    pub fn has_same_records(&self, other: &Self) -> bool {
+    pub fn has_same_tenants_and_tokens(&self, other: &Self) -> bool {
         (&self.records.tenants, &self.records.tokens) == (&other.records.tenants, &other.records.tokens)
     }
 
     /// Whether `object_key` names a stored change to the tenants and tokens that is newer than this copy.
-    pub fn is_newer_change_key(&self, object_key: &str) -> bool {
+    pub fn predates_stored_change(&self, object_key: &str) -> bool {
         changes::version_of(object_key).is_some_and(|version| version > self.version)
     }
 
@@ -86,7 +87,7 @@ impl TenantDirectoryCopy {
     /// Whether `later` is the same copy of the tenants and tokens, or was derived from this one by further changes. `later` must have been
     /// read from `bucket`.
     #[boxed]
-    pub async fn is_ancestor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
+    pub async fn is_same_or_predecessor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
         if self.version == 0 || later.version < self.version {
             return Ok(self.version == 0);
         }
@@ -102,13 +103,13 @@ impl TenantDirectoryCopy {
     /// Writes this copy's version number to the version marker, as a server does after a change. The marker is an object outside `admin/`
     /// that reveals the loss of that folder.
     #[boxed]
-    pub async fn write_directory_version_marker(&self, bucket: &Bucket) -> Result<(), StatusError> {
+    pub async fn write_version_for_loss_detection(&self, bucket: &Bucket) -> Result<(), StatusError> {
         changes::write_version_marker(bucket, self.version).await
     }
 
     /// Replaces a tenant's record with a newer one.
     pub fn set_tenant_settings(&mut self, tenant: &TenantId, settings: &TenantSettings) {
-        if self.tenant_settings(tenant).name_reuse_count() != settings.name_reuse_count() {
+        if self.tenant_settings(tenant).earlier_tenants_with_same_name() != settings.earlier_tenants_with_same_name() {
             // The tenant was erased and its name was reused by a new tenant, so drop the tokens of the earlier one.
             self.drop_tokens_of(tenant);
         }
@@ -121,8 +122,8 @@ impl TenantDirectoryCopy {
     /// earlier tenants with the same name.
     pub fn mark_tenant_erased(&mut self, tenant: &TenantId, life_number: u64) {
         let known = self.tenant_settings(tenant);
-        if known.name_reuse_count() < life_number
-            || (known.name_reuse_count() == life_number && !known.has_erasure_begun())
+        if known.earlier_tenants_with_same_name() < life_number
+            || (known.earlier_tenants_with_same_name() == life_number && !known.has_erasure_begun())
         {
             self.drop_tokens_of(tenant);
             let record = TenantRecord { life: life_number, state: TenantState::Removed, ..TenantRecord::default() };
@@ -149,8 +150,8 @@ impl TenantDirectoryCopy {
         audit_text: &str,
     ) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
-        if stored.has_same_records(self) {
-            return stored.write_directory_version_marker(bucket).await;
+        if stored.has_same_tenants_and_tokens(self) {
+            return stored.write_version_for_loss_detection(bucket).await;
         }
         let change = Change {
             version: stored.version + 1,

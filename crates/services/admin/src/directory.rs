@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_auth::{
     AccessAttempt, AccessRight, AccessRights, StoredToken, TenantAndTokenDirectory, TenantScope, TokenCreatorKind,
-    TokenGrant, hash_token, suspected_tokens_in_header,
+    TokenGrant, hash_token, token_like_words_in_header,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
@@ -90,7 +90,7 @@ impl State {
     /// known tenants are ignored.
     fn may_contain_token(&self, header: &str) -> bool {
         let is_tenant = |word: &[u8]| str::from_utf8(word).is_ok_and(|name| self.records.tenants.contains_key(name));
-        let mut words = suspected_tokens_in_header(header.as_bytes());
+        let mut words = token_like_words_in_header(header.as_bytes());
         words.any(|word| self.keys_by_hash.contains_key(&hash_token(word)) && !is_tenant(word))
     }
 }
@@ -189,7 +189,7 @@ impl TenantDirectory {
             None => {
                 changes.into_iter().for_each(|change| self.apply(&mut state, change));
                 state.version = state.version.max(Some(last_version));
-                self.limits.lives().mark_earlier_removals_loaded();
+                self.limits.lives().mark_tenant_removal_history_loaded();
             }
         }
         state.damage = damage;
@@ -210,7 +210,7 @@ impl TenantDirectory {
             .tenants
             .extract_if(.., |name, _| !records.tenants.contains_key(name))
             .take(if is_snapshot { usize::MAX } else { 0 });
-        gone.for_each(|(name, _)| self.limits.set_api_limits(&name, &TenantRecord::default().limits));
+        gone.for_each(|(name, _)| self.limits.set_overrides_from_admin_api(&name, &TenantRecord::default().limits));
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
@@ -224,7 +224,7 @@ impl TenantDirectory {
                 self.limits
                     .lives()
                     .set_life_number(&tenant, record.life + u64::from(record.state == TenantState::Removed));
-                self.limits.set_api_limits(&name, &record.limits);
+                self.limits.set_overrides_from_admin_api(&name, &record.limits);
             }
             state.records.tenants.insert(name, record);
         }

@@ -11,7 +11,7 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, TenancyMode};
 use flamelake_wire::admin::{
     AccessTokenDetails, AdminChange, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
-    PutTenantOrTokenParameters, RefusedSenderList, RevokeTokenParameters, TenantDetails, TenantList, TenantState,
+    PutTenantOrTokenParameters, RefusedApiClientList, RevokeTokenParameters, TenantDetails, TenantList, TenantState,
     TokenList, UsageReport,
 };
 use flamelake_wire::cluster::RingReport;
@@ -38,7 +38,7 @@ impl AdminService {
     pub fn operator_routes(self: &Arc<Self>, report_ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
         let members = async move |State(admin): Service| Json(admin.describe_members(report_ring()).await);
         let refused =
-            async |State(admin): Service| Json(RefusedSenderList { senders: admin.list_refused_senders().await });
+            async |State(admin): Service| Json(RefusedApiClientList { senders: admin.list_refused_senders().await });
         Router::new()
             .route("/api/v1/admin/tenants", get(list_tenants))
             .route(

@@ -29,11 +29,11 @@ mod copy;
 mod rewind;
 mod restore;
 
-pub use copy::TenantDirectoryCopy;
+pub use copy::TenantsAndTokensSnapshot;
 pub use directory::TenantDirectory;
 pub use records::RestoreOrigin;
-pub use restore::{PrepareTargetTenantRequest, RestoreTargetTenants};
-pub use rewind::TenantDirectoryRollback;
+pub use restore::{PrepareTargetTenantRequest, TenantsInRestoreTarget};
+pub use rewind::TenantsAndTokensRollback;
 pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;
 pub use usage::RestoredProfilesRecorder;

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, decode_broadcast_json, encode_broadcast_json};
+use flamelake_api::roles::inquiry::{
+    BroadcastHandler, BroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
+};
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
-use flamelake_wire::admin::RefusedSender;
+use flamelake_wire::admin::RefusedApiClient;
 use flamelake_wire::admin::TenantState;
 use flamelake_wire::cluster::{ClusterMemberHealth, RingReport};
 use serde::de::DeserializeOwned;
@@ -40,23 +42,23 @@ impl BroadcastHandler for AdminService {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let directory = &self.deps.directory;
         Ok(match decode_broadcast_json(request)? {
-            MemberRequest::CatchUp(version) => encode_broadcast_json(&self.catch_up(version).await?),
+            MemberRequest::CatchUp(version) => encode_cluster_message_as_json(&self.catch_up(version).await?),
             MemberRequest::Snapshot(known) => {
                 directory.state.read().check()?;
-                encode_broadcast_json(&(directory.version() > known).then(|| directory.snapshot()))
+                encode_cluster_message_as_json(&(directory.version() > known).then(|| directory.snapshot()))
             }
             MemberRequest::Meters(tenant) => {
-                encode_broadcast_json(&(&self.run_id, self.read_own_meters(tenant.as_deref())))
+                encode_cluster_message_as_json(&(&self.run_id, self.read_own_meters(tenant.as_deref())))
             }
-            MemberRequest::TokenUses => encode_broadcast_json(&directory.visits.lock().list_uses()),
+            MemberRequest::TokenUses => encode_cluster_message_as_json(&directory.visits.lock().list_uses()),
             MemberRequest::RefusedSenders => {
-                encode_broadcast_json(&directory.visits.lock().list_refused(self.now_ms()))
+                encode_cluster_message_as_json(&directory.visits.lock().list_refused(self.now_ms()))
             }
             MemberRequest::Health => {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
                 let version = BuildInfo::current().to_string();
                 let runbook = DIRECTORY_RUNBOOK.to_owned();
-                encode_broadcast_json(&ClusterMemberHealth {
+                encode_cluster_message_as_json(&ClusterMemberHealth {
                     version,
                     directory_version: directory.version(),
                     problem,
@@ -65,7 +67,7 @@ impl BroadcastHandler for AdminService {
                 })
             }
             MemberRequest::Forget(tenant) => {
-                encode_broadcast_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?)
+                encode_cluster_message_as_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?)
             }
         })
     }
@@ -113,7 +115,7 @@ impl AdminService {
             .flatten()
         {
             directory.apply(&mut directory.state.write(), snapshot);
-            directory.limits.lives().mark_earlier_removals_loaded();
+            directory.limits.lives().mark_tenant_removal_history_loaded();
         }
     }
 
@@ -194,9 +196,9 @@ impl AdminService {
         answers.into_iter().flat_map(|(_, sizes)| sizes.unwrap_or_default()).collect()
     }
 
-    pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedSender> {
+    pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedApiClient> {
         let mut all = AccessTracker::default();
-        self.query_members::<Vec<RefusedSender>>(MemberRequest::RefusedSenders)
+        self.query_members::<Vec<RefusedApiClient>>(MemberRequest::RefusedSenders)
             .await
             .into_iter()
             .flatten()

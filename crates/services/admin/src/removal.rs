@@ -118,7 +118,7 @@ impl AdminService {
             return Records::default();
         };
         receipt.done_at_ms = Some(self.now_ms());
-        receipt.kept = self.bucket.soft_delete_notice().map(str::to_owned);
+        receipt.kept = self.bucket.warning_if_deletes_are_recoverable().map(str::to_owned);
         let without_tenant = |(name, token): (&String, &Option<TokenRecord>)| {
             let names_it = |token: &&TokenRecord| {
                 token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())

@@ -26,7 +26,7 @@ const READING_TIME: Duration = Duration::from_secs(2);
 
 /// The tenants and tokens of the storage into which profiles are being restored.
 #[derive(Debug)]
-pub struct RestoreTargetTenants {
+pub struct TenantsInRestoreTarget {
     directory: Arc<TenantDirectory>,
     /// When the tenants and tokens were last changed, in Unix milliseconds. Servers must have read that change before restored blocks
     /// appear.
@@ -56,7 +56,7 @@ pub struct PrepareTargetTenantRequest<'a> {
     pub action: String,
 }
 
-impl RestoreTargetTenants {
+impl TenantsInRestoreTarget {
     /// Reads the tenants and tokens in `bucket`. Fails if they are damaged.
     #[boxed]
     pub async fn open(bucket: &Bucket, clock: &SharedClock) -> Result<Self, StatusError> {
@@ -102,9 +102,17 @@ impl RestoreTargetTenants {
 
     /// Records that a restore is complete: `target_tenant` was verified to have all profiles of `source_tenant`.
     #[boxed]
-    pub async fn mark_restore_complete(&self, target_tenant: &TenantLife, source_tenant: &TenantLife) -> Result<(), StatusError> {
+    pub async fn mark_restore_complete(
+        &self,
+        target_tenant: &TenantLife,
+        source_tenant: &TenantLife,
+    ) -> Result<(), StatusError> {
         let decide = |state: &State| {
-            let known = state.records.tenants.get(target_tenant.tenant.as_str()).filter(|record| record.life == target_tenant.number);
+            let known = state
+                .records
+                .tenants
+                .get(target_tenant.tenant.as_str())
+                .filter(|record| record.life == target_tenant.number);
             let Some(mut record) = known.cloned() else { return Ok(Records::default()) };
             record.origins.entry(source_tenant.to_string()).and_modify(|origin| origin.is_complete = true);
             Ok(one_tenant(&target_tenant.tenant, record))
@@ -124,7 +132,7 @@ impl RestoreTargetTenants {
 
     /// Returns a [`RestoredProfilesRecorder`] for `target_tenant`. It records which profiles were restored, so that they are not billed
     /// as newly pushed profiles.
-    pub fn restored_profiles_recorder(
+    pub fn billing_exemption_recorder(
         &self,
         target_tenant: TenantLife,
         catalog: Arc<CatalogStore>,

@@ -8,17 +8,17 @@ use std::collections::BTreeSet;
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use flamelake_wire::admin::{TenantRemovalStatus, TenantState};
 
-use crate::copy::TenantDirectoryCopy;
+use crate::copy::TenantsAndTokensSnapshot;
 use crate::records::{Records, TenantRecord, TokenRecord};
 use crate::token_keys::to_label;
 
 /// A request to roll the tenants and tokens back to their state in an earlier backup snapshot.
 #[derive(Clone, Copy, Debug)]
-pub struct TenantDirectoryRollback<'a> {
+pub struct TenantsAndTokensRollback<'a> {
     /// The tenants and tokens in the snapshot that is being restored.
-    pub then: &'a TenantDirectoryCopy,
+    pub then: &'a TenantsAndTokensSnapshot,
     /// The newest tenants and tokens that the backup has.
-    pub now: &'a TenantDirectoryCopy,
+    pub now: &'a TenantsAndTokensSnapshot,
     /// The tenants of the snapshot that is being restored. They are listed separately, because a tenant that a push created implicitly has
     /// no stored record.
     pub tenants: &'a BTreeSet<TenantId>,
@@ -28,9 +28,9 @@ pub struct TenantDirectoryRollback<'a> {
     pub undone_tokens: &'a BTreeSet<String>,
 }
 
-impl TenantDirectoryRollback<'_> {
+impl TenantsAndTokensRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn restored_tenants_and_tokens(self) -> Result<(TenantDirectoryCopy, Vec<String>), StatusError> {
+    pub fn restored_tenants_and_tokens(self) -> Result<(TenantsAndTokensSnapshot, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {
@@ -41,14 +41,14 @@ impl TenantDirectoryRollback<'_> {
                 // A record with a key such as `acme@0` describes an erased tenant whose name was later reused. If the restore brings that
                 // tenant back, leave the record out. Otherwise the restored tenant would be mistaken for the newer tenant with the same
                 // name.
-                let is_undone =
-                    self.is_undone(&tenant) && number >= self.then.tenant_settings(&tenant).name_reuse_count();
+                let is_undone = self.is_undone(&tenant)
+                    && number >= self.then.tenant_settings(&tenant).earlier_tenants_with_same_name();
                 (!is_undone).then(|| now.clone())
             };
             records.tenants.extend(record.map(|record| (name.clone(), record)));
         }
         self.rewind_tokens(&mut records, &mut notes)?;
-        Ok((TenantDirectoryCopy::from_records(records), notes))
+        Ok((TenantsAndTokensSnapshot::from_records(records), notes))
     }
 
     fn is_undone(self, tenant: &TenantId) -> bool {
@@ -146,7 +146,7 @@ impl TenantDirectoryRollback<'_> {
     fn check_tenants_of(self, label: &str, token: &TokenRecord) -> Result<(), StatusError> {
         let stays = |tenant: TenantId| {
             self.undone_tenants.contains(&tenant)
-                || !self.now.was_erased_since(&tenant, &self.then.tenant_settings(&tenant))
+                || !self.now.was_tenant_erased_after_reading(&tenant, &self.then.tenant_settings(&tenant))
         };
         if token.tenants.iter().all(|name| TenantId::parse(name).is_ok_and(stays)) {
             return Ok(());

@@ -171,7 +171,7 @@ impl AdminService {
         // upgrading the catalog.
         self.record_outcome(
             "directory",
-            self.deps.catalog.upgrade_catalog_to_protect_retention(tenant).await.map_err(to_status),
+            self.deps.catalog.lock_out_retention_unaware_releases(tenant).await.map_err(to_status),
         );
         self.count_days(tenant, meters, end_day).await
     }

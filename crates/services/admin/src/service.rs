@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::IngestersForDeletes;
+use flamelake_api::roles::IngesterDiscoveryForDeletes;
 use flamelake_api::roles::inquiry::Broadcaster;
 use flamelake_api::roles::meter::{DailyUsage, UsageMeter};
 use flamelake_auth::TokensFile;
@@ -29,7 +29,7 @@ pub struct AdminServiceDeps {
     /// The catalogs, which list the blocks of each tenant.
     pub catalog: Arc<CatalogStore>,
     /// The ingesters, which hold the rows that are not in blocks yet.
-    pub ingesters: Arc<dyn IngestersForDeletes>,
+    pub ingesters: Arc<dyn IngesterDiscoveryForDeletes>,
     /// Sends requests to all processes of the cluster.
     pub members: Arc<dyn Broadcaster>,
     /// The usage counters of the components that run in this process.

@@ -17,7 +17,7 @@ pub struct TenantSettings(pub(crate) TenantRecord);
 
 impl TenantSettings {
     /// The tenant's life number, which counts the earlier tenants that had the same name.
-    pub fn name_reuse_count(&self) -> u64 {
+    pub fn earlier_tenants_with_same_name(&self) -> u64 {
         self.0.life
     }
 
@@ -59,7 +59,7 @@ impl TenantSettings {
     }
 
     /// Lists the tenants whose profiles were restored into this tenant.
-    pub fn list_restore_origins(&self) -> impl Iterator<Item = (TenantLife, &RestoreOrigin)> {
+    pub fn list_restores_by_source_tenant(&self) -> impl Iterator<Item = (TenantLife, &RestoreOrigin)> {
         self.0.origins.iter().filter_map(|(life, origin)| Some((TenantLife::parse(life)?, origin)))
     }
 

@@ -127,7 +127,7 @@ impl AdminService {
     }
 
     pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<TenantLimitWithOrigin> {
-        let limits = self.deps.directory.limits.list_limits_with_sources(tenant).into_iter();
+        let limits = self.deps.directory.limits.list_names_values_and_sources(tenant).into_iter();
         limits
             .map(|(name, value, source)| TenantLimitWithOrigin {
                 name: name.to_owned(),
@@ -185,7 +185,7 @@ impl AdminService {
                 self.deps
                     .directory
                     .limits
-                    .validate_api_limit(name, text.as_deref())
+                    .validate_limit_from_admin_api(name, text.as_deref())
                     .map_err(StatusError::invalid_argument)?,
                 text,
             );
@@ -220,7 +220,7 @@ impl AdminService {
             self.deps
                 .directory
                 .limits
-                .validate_api_limit_combination(tenant, &record.limits)
+                .validate_consistency_of_admin_overrides(tenant, &record.limits)
                 .map_err(StatusError::invalid_argument)
         };
         let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));
@@ -237,7 +237,7 @@ impl AdminService {
             // again at the tenant's next catalog commit or daily usage count.
             self.record_outcome(
                 "directory",
-                self.deps.catalog.upgrade_catalog_to_protect_retention(tenant).await.map_err(to_status),
+                self.deps.catalog.lock_out_retention_unaware_releases(tenant).await.map_err(to_status),
             );
         }
         Ok(())

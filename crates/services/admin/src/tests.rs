@@ -135,7 +135,7 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
     for (directory, endings) in [(running, 11), (open(&bucket), 0)] {
         directory.refresh().await.unwrap();
         assert_eq!(
-            (directory.life_of(&tenant).number, directory.limits.lives().removals_since_startup(&tenant)),
+            (directory.life_of(&tenant).number, directory.limits.lives().tenant_removals_since_startup(&tenant)),
             (11, endings)
         );
     }

@@ -1,7 +1,7 @@
 //! Collects when and from which address each token was last used, from running processes and from the records that stopped processes have
 //! saved.
 
-use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_broadcast_json};
+use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_cluster_message_as_json};
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_object_storage::{StorageError, StoredObjectMetadata};
 use futures::future::join_all;
@@ -42,7 +42,7 @@ impl AdminService {
         if old.len() > 1 {
             let key = format!("{USES_FOLDER}{:032x}.json", self.deps.directory.clock.random());
             self.bucket
-                .put(&key, encode_broadcast_json(&self.read_uses(&old).await?).into())
+                .put(&key, encode_cluster_message_as_json(&self.read_uses(&old).await?).into())
                 .await
                 .map_err(to_status)?;
             self.bucket.delete_all(&Vec::from_iter(old.into_iter().map(|entry| entry.key))).await.map_err(to_status)?;

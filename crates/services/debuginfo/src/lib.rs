@@ -24,7 +24,7 @@ mod uses;
 pub use config::SymbolizerConfig;
 pub use convert::read_elf_build_id;
 pub use debuginfod::DebuginfodClient;
-pub use names::SymbolTablesSeenByQuery;
+pub use names::PerQuerySymbolTableLookup;
 pub use source::SymbolisedProfileSource;
 pub use symboliser::{Symboliser, SymboliserDeps};
 pub use upload::DebugInfoUploads;

@@ -28,14 +28,14 @@ impl TableList {
 
 /// A tenant's symbol tables, as one query sees them. They are listed only when the query encounters native addresses.
 #[derive(Debug)]
-pub struct SymbolTablesSeenByQuery {
+pub struct PerQuerySymbolTableLookup {
     pub(crate) tenant: TenantId,
     /// The symboliser that resolves native addresses. `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(crate) symboliser: Option<Symboliser>,
     known: OnceCell<Arc<KnownTables>>,
 }
 
-impl SymbolTablesSeenByQuery {
+impl PerQuerySymbolTableLookup {
     /// Creates one query's view of the tenant's symbol tables. This sends no request to the bucket.
     pub fn new(tenant: &TenantId, symboliser: Option<&Symboliser>) -> Self {
         Self { tenant: tenant.clone(), symboliser: symboliser.cloned(), known: OnceCell::new() }
@@ -43,7 +43,7 @@ impl SymbolTablesSeenByQuery {
 
     /// Returns a cache key for the current symbol tables of these build ids, which are given as in pprof mappings. Returns `None` if none
     /// of them has a table.
-    pub async fn cache_key_for_build_ids(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
+    pub async fn cache_key_from_table_versions(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
         Ok(self.find_tables(build_ids).await?.version())
     }
 

@@ -15,7 +15,7 @@ use flamelake_symbols::{SymbolSource, unsymbolised_frame_name};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
-use crate::names::{SymbolTablesSeenByQuery, TableList};
+use crate::names::{PerQuerySymbolTableLookup, TableList};
 use crate::overlay::{NameLayer, NewLocation, Overlay};
 use crate::symboliser::{LoadedTable, Symboliser};
 use crate::table::FrameView;
@@ -23,7 +23,7 @@ use crate::table::FrameView;
 /// A [`ProfileSource`] whose symbols include names for native addresses, where debug information is available.
 pub struct SymbolisedProfileSource<'a> {
     source: &'a dyn ProfileSource,
-    names: &'a SymbolTablesSeenByQuery,
+    names: &'a PerQuerySymbolTableLookup,
     cache: &'a QueryCacheHandle,
     /// The partitions with native addresses that have no function names yet, by partition number. A partition holds the data of one
     /// service.
@@ -40,7 +40,7 @@ impl<'a> SymbolisedProfileSource<'a> {
     /// Wraps a source for one query.
     pub fn new(
         source: &'a dyn ProfileSource,
-        symbol_tables: &'a SymbolTablesSeenByQuery,
+        symbol_tables: &'a PerQuerySymbolTableLookup,
         cache: &'a QueryCacheHandle,
     ) -> Self {
         Self { source, names: symbol_tables, cache, native: OnceLock::new() }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{SourceMapLookup, SourceMaps};
-use flamelake_model::source_map::{ScriptFrame, source_map_id};
+use flamelake_model::source_map::{JavaScriptStackFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::RequestMemoryAccount;
 use percent_encoding::percent_decode_str;
@@ -120,7 +120,7 @@ impl SourceMaps for Symboliser {
         tenant: &TenantId,
         service: &str,
         version: &str,
-        frames: &[ScriptFrame],
+        frames: &[JavaScriptStackFrame],
     ) -> SourceMapLookup {
         // Run the lookup in a separate task. If the push stops waiting for it, the task still finishes loading the source map into the
         // cache for later pushes.
@@ -147,7 +147,7 @@ impl Symboliser {
         tenant: &TenantId,
         service: &str,
         version: &str,
-        frames: &[ScriptFrame],
+        frames: &[JavaScriptStackFrame],
     ) -> Result<SourceMapLookup, StatusError> {
         let known = self.listing_cache().get(tenant).await?;
         let mut by_file: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
@@ -203,7 +203,7 @@ fn to_path(file: &str) -> String {
 
 /// Lists the addresses to look up for a frame: the start of its function, its sampled line, and each position where the function's name
 /// could start.
-fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
+fn list_addresses(frame: &JavaScriptStackFrame) -> impl Iterator<Item = u64> {
     let line = frame.start_line.saturating_sub(1);
     let column = frame.start_column.saturating_sub(1);
     let start = to_address(line, column);
@@ -235,11 +235,11 @@ struct Place {
 
 /// Translates a frame to the original source. `found` has one entry per address of [`list_addresses`]. If the source map has no name for
 /// the function, as with methods, the frame keeps its name.
-fn to_original(frame: &ScriptFrame, found: &[Option<Place>]) -> Option<ScriptFrame> {
+fn to_original(frame: &JavaScriptStackFrame, found: &[Option<Place>]) -> Option<JavaScriptStackFrame> {
     let [Some(start), sampled, names @ ..] = found else { return None };
     let nearest_word = names.iter().flatten().map(|place| &place.word).find(|word| !word.is_empty());
     let name = start.declared.as_ref().or(nearest_word.filter(|word| *word != SAME_NAME));
     let function = name.unwrap_or(&frame.function).clone();
     let line = sampled.as_ref().filter(|place| place.file == start.file).map_or(start.line, |place| place.line);
-    Some(ScriptFrame { function, file: start.file.clone(), start_line: start.line, start_column: 0, line })
+    Some(JavaScriptStackFrame { function, file: start.file.clone(), start_line: start.line, start_column: 0, line })
 }

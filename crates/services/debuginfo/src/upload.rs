@@ -209,7 +209,7 @@ impl DebugInfoUploads {
             true => source_map::convert(&file),
             false => convert_elf_to_symbol_table(&file, claimed.as_str(), unpacked_bytes_max),
         };
-        let work = move || memory.sync_scope(to_table);
+        let work = move || memory.run_as_current_account(to_table);
         let converted = flamelake_runtime::spawn_blocking(work).await;
         let converted = converted.map_err(|error| StatusError::internal(error.to_string()))?;
         let converted = match converted {

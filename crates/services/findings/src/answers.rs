@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 
 use flamelake_analysis::finding::{
-    Finding, FindingCheckProgress, FindingKind, FindingList, FindingState, Release, ReleaseList, ReleaseVerdict,
+    Finding, FindingKind, FindingList, FindingState, ProgressOfBackgroundChecks, Release, ReleaseList, ReleaseVerdict,
 };
-use flamelake_analysis::watch::{DetectableLeaks, RELEASE_SOAK_MIN_MS, TimeSpan};
+use flamelake_analysis::watch::{LeakDetectionSensitivity, RELEASE_SOAK_MIN_MS, TimeSpan};
 use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
@@ -93,7 +93,7 @@ impl FindingsService {
         Ok(FindingList { findings, total, checked, price_note: prices.describe_assumed_prices(), prices })
     }
 
-    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingCheckProgress {
+    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> ProgressOfBackgroundChecks {
         let census = document.census.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
@@ -112,11 +112,11 @@ impl FindingsService {
         let coverages = || document.leak_coverage.values().copied();
         let leaks_ready_ms = || {
             coverages().filter_map(|coverage| match coverage {
-                DetectableLeaks::TooEarly(ready_ms) => Some(ready_ms),
+                LeakDetectionSensitivity::TooEarly(ready_ms) => Some(ready_ms),
                 _ => None,
             })
         };
-        let mut checked = FindingCheckProgress {
+        let mut checked = ProgressOfBackgroundChecks {
             enabled: self.deps.limits.for_tenant(tenant).findings_enabled,
             until_ms: document.census.map(|census| census.until_ms),
             services: census.services,
@@ -128,8 +128,8 @@ impl FindingsService {
             releases_not_judged: recent().filter(|it| it.verdict == ReleaseVerdict::NotJudged && !is_first(it)).count(),
             releases_too_early: pending().count(),
             releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_SOAK_MIN_MS).max(),
-            leaks_checked: coverages().filter(|coverage| *coverage >= DetectableLeaks::Steep).count(),
-            leaks_only_steep: coverages().filter(|coverage| *coverage == DetectableLeaks::Steep).count(),
+            leaks_checked: coverages().filter(|coverage| *coverage >= LeakDetectionSensitivity::Steep).count(),
+            leaks_only_steep: coverages().filter(|coverage| *coverage == LeakDetectionSensitivity::Steep).count(),
             leaks_too_early: leaks_ready_ms().count(),
             leaks_ready_ms: leaks_ready_ms().max(),
             summary: String::new(),

@@ -8,7 +8,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
-use flamelake_analysis::watch::{DetectableLeaks, REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionOnset};
+use flamelake_analysis::watch::{
+    LeakDetectionSensitivity, REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionOnset,
+};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -35,7 +37,7 @@ pub(crate) struct FindingsDocument {
     pub(crate) census: Option<ServiceCounts>,
     /// For each service, the kinds of leaks that the last check had enough profiles to detect. The key is the hashed service name from
     /// [`service_key`].
-    pub(crate) leak_coverage: BTreeMap<String, DetectableLeaks>,
+    pub(crate) leak_coverage: BTreeMap<String, LeakDetectionSensitivity>,
     pub(crate) findings: Vec<StoredFinding>,
     pub(crate) releases: Vec<StoredRelease>,
     /// The ids of the most recent requests to delete profiles that have been applied to this document. Applying a request drops the
@@ -87,7 +89,7 @@ pub(crate) enum DocumentChange {
     Gone(String, i64),
     Judged(Box<StoredRelease>),
     /// The service with this [`service_key`] was checked for leaks.
-    LeaksChecked(String, DetectableLeaks),
+    LeaksChecked(String, LeakDetectionSensitivity),
 }
 
 /// Returns the id of the finding of this kind about `subject`, such as a version or a function.

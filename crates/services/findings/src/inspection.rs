@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{Finding, FindingKind, SelectorWithTimeRange};
 use flamelake_analysis::watch::{MeasuredResource, ProfileSelection, TimeSpan};
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{HOUR_MS, Labels, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -114,7 +114,7 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE).chain(["team", "owner"]);
+    let names = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 

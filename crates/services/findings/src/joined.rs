@@ -1,6 +1,8 @@
 //! Merges the findings and releases of several tenants into one list.
 
-use flamelake_analysis::finding::{Finding, FindingCheckProgress, FindingList, FindingState, Release, ReleaseList};
+use flamelake_analysis::finding::{
+    Finding, FindingList, FindingState, ProgressOfBackgroundChecks, Release, ReleaseList,
+};
 use flamelake_model::{StatusError, TenantId};
 
 use crate::answers::{FindingFilter, sort_by_urgency};
@@ -44,8 +46,8 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
     }
     let mut all = lists.remove(0);
     for FindingList { findings, total, checked, price_note, .. } in lists {
-        let sum = |of: fn(&FindingCheckProgress) -> usize| of(&all.checked) + of(&checked);
-        all.checked = FindingCheckProgress {
+        let sum = |of: fn(&ProgressOfBackgroundChecks) -> usize| of(&all.checked) + of(&checked);
+        all.checked = ProgressOfBackgroundChecks {
             enabled: all.checked.enabled || checked.enabled,
             until_ms: all.checked.until_ms.into_iter().chain(checked.until_ms).min(),
             services: sum(|it| it.services),

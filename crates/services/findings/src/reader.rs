@@ -5,25 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::kind::is_preferred_duplicate;
+use flamelake_analysis::kind::is_better_source_of_measurement;
 use flamelake_analysis::reading::{
     AggregatedProfileValue, AggregatedProfileValues, ProfileAggregationParams, TimeSteps,
 };
-use flamelake_analysis::report::LineRow;
+use flamelake_analysis::report::SourceLineCost;
 use flamelake_analysis::watch::{
-    MeasuredResource, ProfileSelection, RequestRateSeries, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS,
-    environment_name_from_labels,
+    MeasuredResource, PROCESS_COST_TIME_STEP_MS, ProfileSelection, RequestRateSeries, ServiceProcesses, StackReader,
+    TimeSpan, environment_name_from_labels,
 };
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{FrameGranularity, FramePosition, StackFilter};
+use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::tree::Tree;
 use flamelake_model::{
-    Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_snapshot_type, label_name,
+    Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
 };
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
@@ -132,7 +132,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE))
+            .chain(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -170,7 +170,7 @@ impl ProfileReader {
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
-                ..=USAGE_INTERVAL_MS => is_preferred_duplicate(id, other),
+                ..=PROCESS_COST_TIME_STEP_MS => is_better_source_of_measurement(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {
@@ -192,13 +192,13 @@ impl ProfileReader {
         let Some(selection) = self.select(Some(profile_type), &selector, span) else {
             return Ok(ServiceProcesses::new(selector, Vec::new(), &[]));
         };
-        let steps = TimeSteps::new(selection.range, Some(USAGE_INTERVAL_MS));
+        let steps = TimeSteps::new(selection.range, Some(PROCESS_COST_TIME_STEP_MS));
         let profile_type = profile_type.clone();
         let (coverage, sample_labels) =
-            self.querier.read_pushes(&self.tenant, selection, USAGE_INTERVAL_MS, self.urgency).await?;
+            self.querier.read_pushes(&self.tenant, selection, PROCESS_COST_TIME_STEP_MS, self.urgency).await?;
         run_blocking(move || {
             let factor = to_nanoseconds(&profile_type) as f64;
-            let are_states = coverage.has_states || is_snapshot_type(&profile_type.to_string());
+            let are_states = coverage.has_states || is_gauge_profile_type(&profile_type.to_string());
             let readings = AggregatedProfileValues::new(
                 vec![coverage],
                 ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels },
@@ -233,11 +233,11 @@ impl ProfileReader {
         part: &ProfileSelection,
         function: &str,
         focus: &str,
-    ) -> Result<Vec<LineRow>, StatusError> {
+    ) -> Result<Vec<SourceLineCost>, StatusError> {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else { return Ok(Vec::new()) };
         let stacks = StackFilter { granularity: FrameGranularity::Position, ..StackFilter::parse(focus)? };
         let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
-        let functions = FunctionSelector::Regex(FramePosition::regex_for_function(function)?);
+        let functions = FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?);
         let result = self.read(PartialQuery::FunctionSums { selection, filter, functions }).await?;
         let mut table = FunctionCostTable::default();
         table.add_function_costs(&result.into_function_sums().ok_or_else(mismatch)?, 1.0);
@@ -300,13 +300,15 @@ impl ProfileReader {
             step_ms: 1,
         };
         let PartialResult::FunctionSeries(series) =
-            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(USAGE_INTERVAL_MS))).await?
+            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(PROCESS_COST_TIME_STEP_MS))).await?
         else {
             return Err(mismatch());
         };
         let sums = series.functions.into_iter().map(|series| {
-            let points =
-                series.points.iter().map(|point| (point.timestamp.0.div_euclid(USAGE_INTERVAL_MS), point.total as f64));
+            let points = series
+                .points
+                .iter()
+                .map(|point| (point.timestamp.0.div_euclid(PROCESS_COST_TIME_STEP_MS), point.total as f64));
             (series.function, points.collect())
         });
         Ok(sums.collect())

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::DerivedDataStore;
+use flamelake_api::roles::ProfileRemovalListener;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
 use flamelake_object_storage::{Bucket, StorageError, VersionedTenantDocument};
@@ -86,7 +86,7 @@ impl FindingStore {
 }
 
 #[async_trait]
-impl DerivedDataStore for FindingStore {
+impl ProfileRemovalListener for FindingStore {
     async fn erase(
         &self,
         tenant: &TenantId,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    DerivedDataStore as _, LabelGroupTotal, ProfileQueryRunner, QueryPriority, TimeRangeEmptinessQuery,
+    LabelGroupTotal, ProfileQueryRunner, ProfileRemovalListener as _, QueryPriority, TimeRangeEmptinessQuery,
     TimeWindowTotalsQuery, TimeWindowTotalsReader,
 };
 use flamelake_config::{Limits, Secret};

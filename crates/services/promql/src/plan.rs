@@ -55,7 +55,7 @@ pub(crate) struct SelectorPlan {
     /// evaluation time.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: LabelsToKeep,
-    pub(crate) usage: SelectorSampleUsage,
+    pub(crate) usage: SelectorEvaluationContext,
 }
 
 /// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the storage that provides the
@@ -71,7 +71,7 @@ pub enum ValueKind {
 /// The kind of value that a PromQL function requires. For example, `rate` needs amounts, such as CPU time, and `delta` needs states, such
 /// as memory in use. The storage rejects, omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ValueKindRequirement {
+pub struct ValueKindRequiredByFunction {
     /// The name of the function.
     pub function: &'static str,
     /// The kind of value that the function needs.
@@ -81,21 +81,21 @@ pub struct ValueKindRequirement {
 /// How a PromQL query uses the samples of one selector, for example in `rate` or in a subquery. The storage uses this to decide what it
 /// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SelectorSampleUsage {
+pub struct SelectorEvaluationContext {
     /// Set if the samples are passed to a function that accepts only one kind of value. The kinds are amounts, such as CPU time, and
     /// states, such as memory in use.
-    pub demand: Option<ValueKindRequirement>,
+    pub demand: Option<ValueKindRequiredByFunction>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
     pub in_subquery: bool,
 }
 
-impl SelectorSampleUsage {
+impl SelectorEvaluationContext {
     /// Returns the usage of the selectors inside the arguments of `call`, given that `self` is the usage at the call itself. For example,
     /// in `rate(x[5m])` the values of `x` must be amounts that add up.
     fn within(self, call: &Call) -> Self {
-        let own = |value_kind| Some(ValueKindRequirement { function: call.function.name, value_kind });
+        let own = |value_kind| Some(ValueKindRequiredByFunction { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
@@ -156,7 +156,7 @@ impl Plan {
     pub(crate) fn new(query: &ParsedPromqlQuery, scope: PlanOptions) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
-        planner.walk(&query.root, scope.steps, SelectorSampleUsage::default())?;
+        planner.walk(&query.root, scope.steps, SelectorEvaluationContext::default())?;
         let unplanned = || {
             StatusError::internal(
                 "internal error: a PromQL selector is missing from the query plan; please report this",
@@ -176,7 +176,12 @@ struct Planner {
 }
 
 impl Planner {
-    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SelectorSampleUsage) -> Result<(), StatusError> {
+    fn walk(
+        &mut self,
+        expr: &Expr,
+        steps: EvaluationTimes,
+        usage: SelectorEvaluationContext,
+    ) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
@@ -189,7 +194,7 @@ impl Planner {
                 Ok(())
             }
             Expr::Subquery(subquery) => {
-                self.subquery(subquery, steps, SelectorSampleUsage { is_rate: false, in_subquery: true, ..usage })
+                self.subquery(subquery, steps, SelectorEvaluationContext { is_rate: false, in_subquery: true, ..usage })
             }
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
@@ -213,7 +218,7 @@ impl Planner {
         &mut self,
         aggregate: &Aggregate,
         steps: EvaluationTimes,
-        usage: SelectorSampleUsage,
+        usage: SelectorEvaluationContext,
     ) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
@@ -239,7 +244,7 @@ impl Planner {
         steps: EvaluationTimes,
         range_ms: i64,
         labels: LabelsToKeep,
-        usage: SelectorSampleUsage,
+        usage: SelectorEvaluationContext,
     ) {
         let times = self.shifted(selector.shift, steps);
         self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels, usage);
@@ -252,7 +257,7 @@ impl Planner {
         window_ms: i64,
         bucket_ms: Option<i64>,
         labels: LabelsToKeep,
-        usage: SelectorSampleUsage,
+        usage: SelectorEvaluationContext,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {
@@ -264,7 +269,7 @@ impl Planner {
         &mut self,
         subquery: &Subquery,
         steps: EvaluationTimes,
-        usage: SelectorSampleUsage,
+        usage: SelectorEvaluationContext,
     ) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);

@@ -5,7 +5,7 @@ use flamelake_model::StatusError;
 use flamelake_model::selector::Matcher;
 
 use crate::eval::SelectorSamples;
-use crate::plan::{LabelsToKeep, Plan, SelectorPlan, SelectorSampleUsage};
+use crate::plan::{LabelsToKeep, Plan, SelectorEvaluationContext, SelectorPlan};
 use crate::values::{EvaluationTimes, RangeSeries, check_sample_limit};
 
 /// A request for the samples in `(after, until]`.
@@ -25,7 +25,7 @@ pub struct SampleLoadRequest {
     /// first window starts at `after`.
     pub ends: EvaluationTimes,
     /// What the query does with the samples.
-    pub usage: SelectorSampleUsage,
+    pub usage: SelectorEvaluationContext,
 }
 
 impl SampleLoadRequest {

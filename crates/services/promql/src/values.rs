@@ -109,7 +109,7 @@ pub enum PointsInTimeWindowRule {
     /// counts as existing.
     Filled(SeriesExistenceTimes),
     /// Each point is already the total of the whole time window that ends at the point's timestamp. The storage may return such points only
-    /// if the selector is the argument of `rate`. See [`SelectorSampleUsage::is_rate`](crate::SelectorSampleUsage::is_rate).
+    /// if the selector is the argument of `rate`. See [`SelectorEvaluationContext::is_rate`](crate::SelectorEvaluationContext::is_rate).
     WindowAmounts,
 }
 

@@ -52,9 +52,9 @@ pub trait RecordingRuleOwnership: fmt::Debug + Send + Sync {
 
 /// The [`RecordingRuleOwnership`] for a server that is not part of a cluster. Such a server evaluates the recording rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct StandaloneRuleOwnership;
+pub struct AllTenantsOwnedLocally;
 
-impl RecordingRuleOwnership for StandaloneRuleOwnership {
+impl RecordingRuleOwnership for AllTenantsOwnedLocally {
     fn owns(&self, _: &TenantId) -> bool {
         true
     }

@@ -164,7 +164,7 @@ impl World {
             querier: Arc::clone(&self.profiles) as Arc<dyn TimeWindowTotalsReader>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(self.limits.clone())),
-            ownership: Arc::new(StandaloneRuleOwnership),
+            ownership: Arc::new(AllTenantsOwnedLocally),
             clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
         };

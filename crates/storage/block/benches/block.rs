@@ -8,7 +8,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_symbols::SymbolDetailLevel;
@@ -50,8 +50,9 @@ fn partition(factor: usize) -> PartitionRows {
     PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }
 
-fn series(number: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
-    let mut rows = SeriesRows { labels: Labels::from_pairs([("pod", format!("{number}"))]), ..SeriesRows::default() };
+fn series(number: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
+    let mut rows =
+        RowsOfOneSeries { labels: Labels::from_pairs([("pod", format!("{number}"))]), ..RowsOfOneSeries::default() };
     for profile in 0..profiles {
         let start = rows.stacks.len() as u32;
         let pick = |random: &mut StdRng| stacks[(random.random::<f64>().powi(3) * stacks.len() as f64) as usize];

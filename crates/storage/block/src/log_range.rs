@@ -53,7 +53,7 @@ impl TimePeriod {
 /// The part of an ingester's write-ahead log that a block covers: the rows of the segments `from < seq <= to` whose
 /// time is in `period`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LogRange {
+pub struct WriteAheadLogRange {
     /// Name of the log: `<ingester>/<epoch>`.
     pub log: String,
     /// The exclusive start of the range, as the number of a log segment. If it is 4, the range begins with segment 5.
@@ -66,7 +66,7 @@ pub struct LogRange {
     pub period: TimePeriod,
 }
 
-impl LogRange {
+impl WriteAheadLogRange {
     /// Creates a range with all rows of the segments `after_segment < seq <= last_segment`, regardless of their timestamps.
     pub fn new(log_name: impl Into<String>, after_segment: u64, last_segment: u64) -> Self {
         Self { log: log_name.into(), from: after_segment, to: last_segment, period: TimePeriod::UNBOUNDED }
@@ -131,25 +131,25 @@ impl LogRange {
 /// Clones share one allocation. That saves memory when the data of one time range is split by service into several blocks, because those
 /// blocks all have the same log ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LogRanges(Arc<[LogRange]>);
+pub struct LogRanges(Arc<[WriteAheadLogRange]>);
 
-impl From<Vec<LogRange>> for LogRanges {
-    fn from(ranges: Vec<LogRange>) -> Self {
+impl From<Vec<WriteAheadLogRange>> for LogRanges {
+    fn from(ranges: Vec<WriteAheadLogRange>) -> Self {
         Self(ranges.into())
     }
 }
 
 impl Deref for LogRanges {
-    type Target = [LogRange];
+    type Target = [WriteAheadLogRange];
 
-    fn deref(&self) -> &[LogRange] {
+    fn deref(&self) -> &[WriteAheadLogRange] {
         &self.0
     }
 }
 
 impl<'a> IntoIterator for &'a LogRanges {
-    type Item = &'a LogRange;
-    type IntoIter = std::slice::Iter<'a, LogRange>;
+    type Item = &'a WriteAheadLogRange;
+    type IntoIter = std::slice::Iter<'a, WriteAheadLogRange>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.iter()
@@ -162,28 +162,28 @@ mod tests {
 
     #[test]
     fn touching_ranges_of_a_log_become_one() {
-        let range = LogRange::new;
+        let range = WriteAheadLogRange::new;
         let ranges = vec![range("b", 5, 9), range("a", 10, 20), range("a", 0, 4), range("a", 4, 7), range("b", 5, 9)];
         assert_eq!(
-            LogRange::merge_adjacent_or_overlapping(ranges),
+            WriteAheadLogRange::merge_adjacent_or_overlapping(ranges),
             [range("a", 0, 7), range("a", 10, 20), range("b", 5, 9)]
         );
     }
 
     #[test]
     fn a_hole_and_the_rest_hold_each_row_once() {
-        let whole = LogRange::new("a", 0, 6);
+        let whole = WriteAheadLogRange::new("a", 0, 6);
         for period in TimePeriod::split_timeline_at(&[2, 4]) {
-            let hole = LogRange { period, ..LogRange::new("a", 1, 3) };
+            let hole = WriteAheadLogRange { period, ..WriteAheadLogRange::new("a", 1, 3) };
             let parts = [whole.clone().subtract_range(&hole), vec![hole]].concat();
             for (seq, time) in (0..6).flat_map(|seq| (0..6).map(move |time| (seq, time))) {
-                let row = LogRange {
+                let row = WriteAheadLogRange {
                     period: TimePeriod { first_ns: time, last_ns: time },
-                    ..LogRange::new("a", seq, seq + 1)
+                    ..WriteAheadLogRange::new("a", seq, seq + 1)
                 };
                 assert_eq!(parts.iter().filter(|part| part.overlaps(&row)).count(), 1, "{row:?}");
             }
-            assert_eq!(LogRange::merge_adjacent_or_overlapping(parts), std::slice::from_ref(&whole));
+            assert_eq!(WriteAheadLogRange::merge_adjacent_or_overlapping(parts), std::slice::from_ref(&whole));
         }
     }
 }

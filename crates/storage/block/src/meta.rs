@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
 use xxhash_rust::xxh3::Xxh3;
 
-pub use crate::log_range::{LogRange, LogRanges, TimePeriod};
+pub use crate::log_range::{LogRanges, TimePeriod, WriteAheadLogRange};
 use crate::shard::Shard;
 use crate::summary::{BlockBloomFilter, BlockSummary};
 
@@ -20,9 +20,9 @@ pub const FIRST_BLOCK_VERSION: u32 = 1;
 /// The version of the block format that introduced shards, which are blocks that hold only a subset of a tenant's services.
 pub const BLOCK_VERSION_WITH_SHARDS: u32 = 2;
 /// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`TimePeriod`].
-pub const BLOCK_VERSION_WITH_TIME_PERIODS: u32 = 3;
+pub const BLOCK_VERSION_WITH_HOURLY_SUMS: u32 = 3;
 /// The highest version of the block format that this release can read.
-pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_TIME_PERIODS;
+pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_HOURLY_SUMS;
 /// Name of the metadata file in the block's folder.
 pub const BLOCK_META_FILE_NAME: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
@@ -37,16 +37,16 @@ const PREFIX: &str = "{\"crc32c\":\"";
 /// measurement.
 pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::SERVICE_NAME,
-    label_name::INTERNAL_SERVICE_NAME,
+    label_name::INTERNAL_SERVICE_NAME_LABEL,
     label_name::NAME,
     label_name::PROFILE_TYPE,
     label_name::SAMPLE_TYPE,
     label_name::SAMPLE_UNIT,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
-    label_name::TYPE_OF_EMPTY_PROFILES,
-    label_name::SNAPSHOT_SAMPLE_TYPES,
-    label_name::STACKS_DROPPED_BY_SAMPLING,
+    label_name::TYPE_LABEL_FOR_EMPTY_PROFILES,
+    label_name::LABEL_LISTING_GAUGE_TYPES,
+    label_name::LABEL_MARKING_DROPPED_STACKS,
 ];
 
 /// Consecutive rows of one table.
@@ -296,14 +296,14 @@ impl BlockMeta {
     pub fn may_have_dropped_label(&self, label: &str) -> bool {
         self.is_hourly
             && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&label)
-            && ![label_name::HOURLY_SUM_WEIGHT, label_name::TENANT_ID].contains(&label)
+            && ![label_name::LABEL_MARKING_HOURLY_SUMS, label_name::TENANT_ID].contains(&label)
             && !self.hourly_labels.iter().flatten().any(|kept| kept == label)
     }
 
     /// Whether the label that `matcher` tests may have been dropped when the block's profiles were replaced by hourly sums. Returns false
     /// for the matcher `=~".*"`, which matches whether or not the label exists. See
     /// [`may_have_dropped_label`](Self::may_have_dropped_label).
-    pub fn may_have_dropped_label_tested_by(&self, matcher: &Matcher) -> bool {
+    pub fn may_have_dropped_matcher_label(&self, matcher: &Matcher) -> bool {
         self.may_have_dropped_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }
 

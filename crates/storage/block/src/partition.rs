@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::rows::SeriesRows;
+use flamelake_model::rows::RowsOfOneSeries;
 use flamelake_symbols::SymbolSource;
 
 /// All rows of one partition, in memory.
@@ -12,7 +12,7 @@ pub struct PartitionRows {
     /// The symbols that the samples' stack ids refer to. Unused symbols are not written.
     pub symbols: Arc<dyn SymbolSource>,
     /// The series, in any order. The writer sorts them by labels.
-    pub series: Vec<SeriesRows>,
+    pub series: Vec<RowsOfOneSeries>,
 }
 
 /// A partition whose series are produced while it is being written, so that only one series is in memory at a time.
@@ -27,13 +27,13 @@ pub struct PartitionStream<'a> {
     /// groups.
     pub samples: u64,
     /// The series, sorted by labels.
-    pub series: Box<dyn Iterator<Item = SeriesRows> + 'a>,
+    pub series: Box<dyn Iterator<Item = RowsOfOneSeries> + 'a>,
 }
 
 impl From<PartitionRows> for PartitionStream<'_> {
     fn from(mut rows: PartitionRows) -> Self {
         rows.series.sort_by(|a, b| a.labels.cmp(&b.labels));
-        let mut used_stacks = all_stacks_marked_unused(&*rows.symbols);
+        let mut used_stacks = initial_used_flags_per_stack(&*rows.symbols);
         for stack in rows.series.iter().flat_map(|series| &series.stacks) {
             used_stacks[*stack as usize] = true;
         }
@@ -48,7 +48,7 @@ impl From<PartitionRows> for PartitionStream<'_> {
 }
 
 /// Returns the initial value of [`PartitionStream::used_stacks`], which is `false` for every stack.
-pub fn all_stacks_marked_unused(symbols: &dyn SymbolSource) -> Vec<bool> {
+pub fn initial_used_flags_per_stack(symbols: &dyn SymbolSource) -> Vec<bool> {
     vec![false; (symbols.stack_count() as usize).max(1)]
 }
 

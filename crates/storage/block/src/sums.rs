@@ -84,7 +84,7 @@ pub struct BucketedTimeRange {
 /// The kind of precomputed sums that can answer a query. Each variant has the query's time range, divided into one interval per returned
 /// value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UsablePrecomputedSums {
+pub enum PrecomputedSumsKind {
     /// The number, duration and total value of the profiles of each individual series.
     Pushes(BucketedTimeRange),
     /// The number, duration and total value of profiles, added up over groups of continuously profiled processes (pools). The other
@@ -130,7 +130,7 @@ impl BucketedTimeRange {
 
     /// Lists those of the query's time intervals in which a partition may have profiles. The query returns one value per interval. Each
     /// interval is returned as a time range of its own, which is not divided further.
-    pub fn intervals_overlapping_partition(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
+    pub fn bucket_ranges_overlapping_partition(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
         let (first_ms, last_ms) = time_range_ms(partition);
         let length = self.cell_ms;
         (first_ms.max(self.from_ms).div_euclid(length)..=last_ms.min(self.to_ms).div_euclid(length)).map(move |cell| {
@@ -151,7 +151,7 @@ impl BucketedTimeRange {
         // query's range can then cut through a sum.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
         let edges = cells
-            .intervals_overlapping_partition(partition)
+            .bucket_ranges_overlapping_partition(partition)
             .flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
         let cuts = edges.filter(|edge| first_ms < *edge && *edge <= last_ms && edge % step_ms != 0);
         let mut gaps: Vec<_> =
@@ -199,7 +199,7 @@ impl BucketedTimeRange {
     }
 }
 
-impl UsablePrecomputedSums {
+impl PrecomputedSumsKind {
     /// Returns which sections of the table `pushes` a query reads from a partition. Also returns whether the query needs individual
     /// profiles too.
     pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<ProfileTotalsSectionId>, bool) {

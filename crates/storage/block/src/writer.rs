@@ -20,7 +20,7 @@ mod table_writer;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use flamelake_model::rows::SeriesRows;
+use flamelake_model::rows::RowsOfOneSeries;
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, label_name};
 use flamelake_symbols::SymbolSource;
 
@@ -33,8 +33,8 @@ pub use self::spool::UPLOAD_PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
 use crate::meta::{
-    BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_SHARDS, BLOCK_VERSION_WITH_TIME_PERIODS, BlockMeta, FIRST_BLOCK_VERSION,
-    LogRange, PartitionMeta, PartitionRowRanges, RowRange, Ulid,
+    BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION,
+    PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
 };
 use crate::partition::PartitionStream;
 use crate::shard::Shard;
@@ -51,7 +51,7 @@ pub struct BlockIdAndOrigin {
     /// Compaction level.
     pub level: u32,
     /// The ranges of write-ahead logs that the block covers.
-    pub log_ranges: Vec<LogRange>,
+    pub log_ranges: Vec<WriteAheadLogRange>,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
 }
@@ -197,7 +197,7 @@ impl BlockWriter {
     /// Makes the writer also precompute the sums of each series over 6 hours and over a day, and the [sums over whole
     /// services](crate::sums). A release that supports only block version 1 treats such long intervals as damage.
     #[must_use]
-    pub fn with_long_range_sums(self) -> Self {
+    pub fn with_multi_hour_sample_sums(self) -> Self {
         Self { with_long_rollups: true, ..self }
     }
 
@@ -270,7 +270,7 @@ impl BlockWriter {
     }
 
     /// Adds the next series to a partition. Series must be added in the order of their labels.
-    pub fn write_series(&mut self, open: &mut OpenPartition, series: SeriesRows) -> Result<(), WriteError> {
+    pub fn write_series(&mut self, open: &mut OpenPartition, series: RowsOfOneSeries) -> Result<(), WriteError> {
         open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
         let mut failed = Ok(());
@@ -413,9 +413,9 @@ impl BlockWriter {
             // Use the lowest version that can describe the block, so that older releases can read as many blocks as possible.
             version: match shard {
                 _ if identity.log_ranges.iter().any(|range| !range.period.is_unbounded()) => {
-                    BLOCK_VERSION_WITH_TIME_PERIODS
+                    BLOCK_VERSION_WITH_HOURLY_SUMS
                 }
-                Some(ShardMetadata { is_hourly: true, .. }) => BLOCK_VERSION_WITH_TIME_PERIODS,
+                Some(ShardMetadata { is_hourly: true, .. }) => BLOCK_VERSION_WITH_HOURLY_SUMS,
                 Some(_) => BLOCK_VERSION_WITH_SHARDS,
                 None => FIRST_BLOCK_VERSION,
             },

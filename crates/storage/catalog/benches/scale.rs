@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, PartitionMeta, PartitionRowRanges, Ulid};
+use flamelake_block::meta::{BlockMeta, FileMeta, PartitionMeta, PartitionRowRanges, Ulid, WriteAheadLogRange};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Shard};
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -85,7 +85,8 @@ async fn measure_shards(ingesters: u64) {
     let shards: Vec<BlockMeta> = Shard::ALL_SERVICES.split(6).map(of_shard).collect();
     for day in 0..395 {
         let id = |number: u64| Ulid::from_parts(1_800_000_000_000 + day, number.into());
-        let range = |at| LogRange::new(format!("ingester-{at}/{}", all.ulid), day * 345_600, (day + 1) * 345_600);
+        let range =
+            |at| WriteAheadLogRange::new(format!("ingester-{at}/{}", all.ulid), day * 345_600, (day + 1) * 345_600);
         let entry = |(number, shard): (u64, &BlockMeta)| {
             let log_ranges = Vec::from_iter((0..ingesters).map(range)).into();
             let sources = (100..112).map(id).collect();

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use flamelake_runtime::clock::DualClockInstant;
+use flamelake_runtime::clock::MonotonicAndWallTime;
 
 use self::traces::EvictedCatalogs;
 use crate::footprint::{state_bytes, state_bytes_after};
@@ -34,9 +34,9 @@ const IDLE: Duration = Duration::from_secs(3600);
 #[derive(Clone, Debug)]
 pub(crate) struct ConfirmedState {
     pub(crate) state: Arc<CatalogState>,
-    pub(crate) at: DualClockInstant,
+    pub(crate) at: MonotonicAndWallTime,
     /// When a listing of the bucket last confirmed that this state includes the newest stored commit.
-    pub(crate) listed_at: DualClockInstant,
+    pub(crate) listed_at: MonotonicAndWallTime,
     /// The error that prevented a repaired state from being stored. If it is set, queries can use the state, but
     /// commits cannot build on it.
     pub(crate) store_error: Option<CatalogError>,
@@ -44,7 +44,7 @@ pub(crate) struct ConfirmedState {
 
 impl ConfirmedState {
     /// Wraps a catalog state that was read from a listing of the bucket. `at` is the time of that listing.
-    pub(crate) fn listed(state: CatalogState, at: DualClockInstant) -> Self {
+    pub(crate) fn listed(state: CatalogState, at: MonotonicAndWallTime) -> Self {
         Self { state: Arc::new(state), at, listed_at: at, store_error: None }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
 use flamelake_object_storage::StorageError;
-use flamelake_runtime::clock::DualClockInstant;
+use flamelake_runtime::clock::MonotonicAndWallTime;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 
@@ -46,9 +46,9 @@ pub(crate) struct Chain {
     /// stored its result yet.
     pub(crate) seal: Option<Seal>,
     /// When the listing of the catalog's objects was requested from the bucket.
-    pub(crate) listed_at: DualClockInstant,
+    pub(crate) listed_at: MonotonicAndWallTime,
     /// When the request was sent that confirmed that the bucket has no newer version of the catalog. `None` if no request confirmed that.
-    pub(crate) confirmed_at: Option<DualClockInstant>,
+    pub(crate) confirmed_at: Option<MonotonicAndWallTime>,
 }
 
 /// The damage that was found in a chain of commits.
@@ -86,9 +86,9 @@ impl CatalogStore {
         commit_ids: &mut CommitIds,
     ) -> Result<Chain, CatalogError> {
         self.inner.metrics.listings.inc();
-        let listed_at = DualClockInstant::now(&self.inner.clock);
+        let listed_at = MonotonicAndWallTime::now(&self.inner.clock);
         let listed = self.list_catalog(tenant).await?;
-        let requested_at = DualClockInstant::now(&self.inner.clock);
+        let requested_at = MonotonicAndWallTime::now(&self.inner.clock);
         // Fetch the checkpoint and the commits above it concurrently, which saves a round trip.
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));

@@ -36,7 +36,8 @@ impl CatalogStore {
 
     /// Whether the process that committed this state should also write a checkpoint of it.
     pub(crate) fn is_checkpoint_due(&self, state: &CatalogState) -> bool {
-        let factor = if state.is_format_2_or_later() && self.is_large(state.blocks.len()) { FALLBACK_EVERY } else { 1 };
+        let factor =
+            if state.supports_sharded_blocks() && self.is_large(state.blocks.len()) { FALLBACK_EVERY } else { 1 };
         state.version.is_multiple_of(self.inner.config.checkpoint_every.max(1).saturating_mul(factor))
     }
 

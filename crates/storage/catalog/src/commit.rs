@@ -16,7 +16,7 @@ pub(crate) const FORMAT: u32 = 1;
 pub const CATALOG_FORMAT_WITH_SHARDS: u32 = BLOCK_VERSION_WITH_SHARDS;
 /// The format to which a catalog is upgraded when its retention period is set through the admin API. Older releases without that API would
 /// ignore the retention period. The upgrade prevents that, because they refuse to read this format.
-pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_TIME_PERIODS;
+pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_HOURLY_SUMS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
 pub const CATALOG_FORMAT_MAX: u32 = BLOCK_VERSION_MAX;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid, add_checksum_to_json, has_valid_json_checksum};
+use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange, add_checksum_to_json, has_valid_json_checksum};
 use flamelake_block::shard::Shard;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
 use serde::de::DeserializeOwned;
@@ -17,8 +17,8 @@ use crate::ranges::is_non_final_block_of_flush;
 pub const DELETE_FORMAT_VERSION: u32 = 1;
 /// Name of the object that holds the [`StoredDeleteRequest`].
 pub const DELETE_REQUEST_FILE_NAME: &str = "request.json";
-/// Name of the object that holds the [`DeleteCutoff`], the positions in the write-ahead logs up to which a delete request applies.
-pub const DELETE_CUTOFF_FILE_NAME: &str = "fence.json";
+/// Name of the object that holds the [`LogPositionsAtDeleteStart`], the positions in the write-ahead logs up to which a delete request applies.
+pub const DELETE_LOG_POSITIONS_FILE_NAME: &str = "fence.json";
 /// Name of the object that is written once no block in the catalog contains rows that match the delete request.
 pub const DELETE_REWRITE_FINISHED_FILE_NAME: &str = "rewritten.json";
 /// Name of the receipt, the object that reports the completion of a delete request. It is written once the deleted rows are gone from all
@@ -82,7 +82,7 @@ impl StoredDeleteRequest {
 /// The position in each write-ahead log at which a delete request began, also called its *fence*. The delete applies to the rows up to
 /// these positions, and not to rows that were pushed later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DeleteCutoff {
+pub struct LogPositionsAtDeleteStart {
     format: u32,
     /// When these log positions were recorded, in Unix milliseconds.
     pub at_ms: i64,
@@ -90,7 +90,7 @@ pub struct DeleteCutoff {
     pub(crate) logs: BTreeMap<String, u64>,
 }
 
-impl DeleteCutoff {
+impl LogPositionsAtDeleteStart {
     /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_segment_by_log` has the last segment
     /// that is stored in blocks, according to the catalog at `catalog_version`.
     pub fn new(recorded_at_ms: i64, catalog_version: u64, last_segment_by_log: BTreeMap<String, u64>) -> Self {
@@ -104,15 +104,16 @@ impl DeleteCutoff {
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
     /// a block without log ranges.
-    pub fn has_any_rows_before_cutoff(&self, ranges: &[LogRange]) -> bool {
+    pub fn has_any_rows_before_cutoff(&self, ranges: &[WriteAheadLogRange]) -> bool {
         // Compare with the start of each range. A block from an older release can have rows from both before and after the delete request
         // began. Such a block must match too, because its earlier rows must be deleted.
-        let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
+        let starts_before =
+            |range: &WriteAheadLogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
 
     /// Whether a block with these ranges of write-ahead logs contains only rows that were pushed before the delete began.
-    pub fn has_only_rows_before_cutoff(&self, ranges: &[LogRange]) -> bool {
+    pub fn has_only_rows_before_cutoff(&self, ranges: &[WriteAheadLogRange]) -> bool {
         ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
@@ -139,7 +140,7 @@ pub struct BlockEmptiedByDelete {
     /// The id that was chosen for the rewritten copy of the block. That copy does not exist, because no rows were left.
     pub result: Ulid,
     /// The ranges of write-ahead logs that the block covered.
-    pub log_ranges: Vec<LogRange>,
+    pub log_ranges: Vec<WriteAheadLogRange>,
     /// The subset of the tenant's services that the block held.
     #[serde(default, skip_serializing_if = "Shard::has_all_services")]
     pub shard: Shard,

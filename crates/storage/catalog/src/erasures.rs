@@ -14,8 +14,9 @@ use flamelake_object_storage::StorageError;
 use futures::future::{join_all, try_join_all};
 
 use crate::delete_objects::{
-    self, BlockEmptiedByDelete, DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
-    DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, decode_delete_record,
+    self, BlockEmptiedByDelete, DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME,
+    DELETE_REWRITE_FINISHED_FILE_NAME, EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart,
+    REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, decode_delete_record,
 };
 use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
@@ -23,13 +24,13 @@ use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
 /// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// A delete request whose [`DeleteCutoff`] has been stored. The cutoff is the position that each write-ahead log had when the delete began.
+/// A delete request whose [`LogPositionsAtDeleteStart`] has been stored. The cutoff is the position that each write-ahead log had when the delete began.
 /// Rows that were pushed later are not deleted.
 #[derive(Debug)]
 pub(crate) struct FencedDelete {
     id: Ulid,
     predicate: DeletePredicate,
-    pub(crate) fence: DeleteCutoff,
+    pub(crate) fence: LogPositionsAtDeleteStart,
     /// Whether the delete request has finished rewriting all affected blocks. From then on, the deleted rows must never become visible
     /// again.
     is_final: bool,
@@ -85,7 +86,7 @@ impl CatalogStore {
         let mut emptied = Vec::new();
         for &(id, name) in &objects {
             let is_final = objects.contains(&(id, DELETE_REWRITE_FINISHED_FILE_NAME));
-            if name == DELETE_CUTOFF_FILE_NAME {
+            if name == DELETE_LOG_POSITIONS_FILE_NAME {
                 fenced.push((id, is_final));
             } else if name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX) {
                 emptied.push(format!("{folder}{id}/{name}"));
@@ -116,7 +117,8 @@ impl CatalogStore {
             decode_delete_record::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message)
         };
         let predicate = self.read_object(&format!("{folder}{id}/{DELETE_REQUEST_FILE_NAME}"), parse).await?;
-        let fence = self.read_object(&format!("{folder}{id}/{DELETE_CUTOFF_FILE_NAME}"), decode_delete_record).await?;
+        let fence =
+            self.read_object(&format!("{folder}{id}/{DELETE_LOG_POSITIONS_FILE_NAME}"), decode_delete_record).await?;
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 

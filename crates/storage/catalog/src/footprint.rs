@@ -1,6 +1,6 @@
 //! Estimates how much memory the state of a catalog uses.
 
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 
 use crate::CatalogState;
 
@@ -58,7 +58,7 @@ fn block_bytes(meta: &BlockMeta) -> usize {
         + meta.hourly_labels.as_ref().map_or(0, texts)
 }
 
-fn ranges_bytes(ranges: &[LogRange]) -> usize {
+fn ranges_bytes(ranges: &[WriteAheadLogRange]) -> usize {
     size_of_val(ranges) + ranges.iter().map(|range| text_bytes(&range.log)).sum::<usize>()
 }
 

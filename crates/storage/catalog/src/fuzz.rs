@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
+use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange};
 use flamelake_testkit::fuzz;
 
 use crate::commit::{Commit, FORMAT, StoredCommit};
@@ -12,7 +12,7 @@ use crate::state::CatalogState;
 const LOG: &str = "ingester-1/01ARZ3NDEKTSV4RRFFQ69G5FAV";
 
 fn block(number: u64) -> Arc<BlockMeta> {
-    let ranges = [LogRange::new(LOG, number, number + 1)];
+    let ranges = [WriteAheadLogRange::new(LOG, number, number + 1)];
     let meta = serde_json::json!({
         "version": 1, "ulid": Ulid::from_parts(number, 7), "tenant": "t", "min_time_ns": -5, "max_time_ns": 1_700_000_000_000_000_000_i64,
         "bytes": 10, "level": 0, "log_ranges": ranges, "sources": [Ulid::nil()],

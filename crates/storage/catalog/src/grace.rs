@@ -22,7 +22,7 @@ const SAVES_PER_PERIOD: u32 = 8;
 
 /// A condition that a block must meet for a whole grace period (a safety delay) before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum GracePeriodCondition {
+pub enum CleanupReason {
     /// The block is live (queries read it), and is older than the retention period.
     Expired,
     /// The block is live, and is old enough for its profiles to be replaced by one sum per hour.
@@ -33,7 +33,7 @@ pub enum GracePeriodCondition {
     Unlisted,
 }
 
-impl GracePeriodCondition {
+impl CleanupReason {
     fn key(self, tenant: &TenantId) -> String {
         let name = match self {
             Self::Expired => "expired",
@@ -56,16 +56,16 @@ pub struct GracePeriodProgress {
 }
 
 impl GracePeriodProgress {
-    /// Returns how long the block has been observed in its [`GracePeriodCondition`], such as "expired".
+    /// Returns how long the block has been observed in its [`CleanupReason`], such as "expired".
     pub fn elapsed(self) -> Duration {
         Duration::from_millis(self.waited_ms)
     }
 }
 
 /// The running grace periods of the tenants that this process cleans up, by tenant and condition.
-pub(crate) type GraceTimers = HashMap<(TenantId, GracePeriodCondition), GraceTimer>;
+pub(crate) type GraceTimers = HashMap<(TenantId, CleanupReason), GraceTimer>;
 
-/// Measures how long each block of one tenant has met one [`GracePeriodCondition`], such as "expired". All times are from the monotonic
+/// Measures how long each block of one tenant has met one [`CleanupReason`], such as "expired". All times are from the monotonic
 /// clock.
 #[derive(Clone, Debug)]
 pub(crate) struct GraceTimer {
@@ -90,10 +90,10 @@ impl CatalogStore {
     /// A value in that map is true if the block became due suddenly instead of by ageing, for example because the retention was
     /// lowered. It is stored as [`GracePeriodProgress::is_sudden`] when the block's grace period begins.
     #[boxed]
-    pub async fn advance_grace_periods(
+    pub async fn advance_grace_periods_before_cleanup(
         &self,
         tenant: &TenantId,
-        reason: GracePeriodCondition,
+        reason: CleanupReason,
         became_due_suddenly_by_block: BTreeMap<Ulid, bool>,
         grace_period: Duration,
     ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
@@ -129,16 +129,16 @@ impl CatalogStore {
     #[boxed]
     pub async fn list_expiring_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         let mut blocks = BTreeSet::new();
-        for condition in [GracePeriodCondition::Expired, GracePeriodCondition::Summable] {
+        for condition in [CleanupReason::Expired, CleanupReason::Summable] {
             let waiting = self.read_countdown(&condition.key(tenant)).await?.blocks;
             blocks.extend(waiting.into_iter().filter(|(_, progress)| !progress.is_sudden).map(|(block, _)| block));
         }
         Ok(blocks)
     }
 
-    /// Whether the caller should call [`advance_grace_periods`](Self::advance_grace_periods) again soon. That is the case while a block's
+    /// Whether the caller should call [`advance_grace_periods_before_cleanup`](Self::advance_grace_periods_before_cleanup) again soon. That is the case while a block's
     /// grace period is running, or while the progress saved in the bucket is outdated.
-    pub fn has_pending_grace_periods(&self, tenant: &TenantId, reason: GracePeriodCondition) -> bool {
+    pub fn has_pending_cleanup_timers(&self, tenant: &TenantId, reason: CleanupReason) -> bool {
         let countdowns = self.inner.countdowns.lock();
         let countdown = countdowns.get(&(tenant.clone(), reason));
         countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
@@ -149,12 +149,9 @@ impl CatalogStore {
     /// time without having watched the blocks.
     pub fn stop_grace_periods(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
-        for condition in [
-            GracePeriodCondition::Expired,
-            GracePeriodCondition::ExpiredUpload,
-            GracePeriodCondition::Summable,
-            GracePeriodCondition::Unlisted,
-        ] {
+        for condition in
+            [CleanupReason::Expired, CleanupReason::ExpiredUpload, CleanupReason::Summable, CleanupReason::Unlisted]
+        {
             countdowns.remove(&(tenant.clone(), condition));
         }
     }

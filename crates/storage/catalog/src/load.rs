@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
-use flamelake_runtime::clock::DualClockInstant;
+use flamelake_runtime::clock::MonotonicAndWallTime;
 use futures::future::{BoxFuture, join_all};
 
 use crate::cache::ConfirmedState;
@@ -43,22 +43,25 @@ impl CatalogStore {
     /// Like [`load`](Self::load), but always lists the catalog's objects too. The listing shows whether earlier commits have disappeared
     /// from the bucket.
     #[boxed]
-    pub async fn load_with_full_loss_check(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_and_detect_lost_commits(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
     /// Like [`load`](Self::load), but skips the periodic listing of the catalog's objects, and so does not notice if commits have
     /// disappeared from the bucket. Use it for polling, where listings would cause most of the cost.
     #[boxed]
-    pub async fn load_without_loss_check(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_without_detecting_lost_commits(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
     /// Loads the newest state, and checks with one more small request that its last commit or checkpoint is still in the bucket. This
     /// detects a lost catalog. The catalog's objects are listed only if the check fails or the state must be loaded in full.
     #[boxed]
-    pub async fn load_with_quick_loss_check(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.load_without_loss_check(tenant).await?;
+    pub async fn load_and_verify_last_commit(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
+        let state = self.load_without_detecting_lost_commits(tenant).await?;
         let is_stored = match self.read_chain_object(tenant, state.version).await? {
             ChainObject::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
             ChainObject::Absent => {
@@ -66,7 +69,7 @@ impl CatalogStore {
             }
             ChainObject::Seal(_) | ChainObject::Unreadable(_) => false,
         };
-        if is_stored { Ok(state) } else { self.load_with_full_loss_check(tenant).await }
+        if is_stored { Ok(state) } else { self.load_and_detect_lost_commits(tenant).await }
     }
 
     /// Loads the newest state, updates the cache, and adds the ids of the commits that it reads to `commit_ids`. The
@@ -110,7 +113,7 @@ impl CatalogStore {
         // If a repaired catalog could not be stored, list the catalog's objects more often. Each load with a listing also makes another
         // attempt to store the repaired catalog.
         let every = if known.store_error.is_some() { LIST_EVERY / 12 } else { LIST_EVERY };
-        known.listed_at.elapsed(&self.inner.clock) >= every
+        known.listed_at.max_elapsed_of_both_clocks(&self.inner.clock) >= every
     }
 
     /// Updates a cached state and lists the catalog concurrently, so that the listing adds no round trip. Returns
@@ -127,7 +130,7 @@ impl CatalogStore {
             return Ok(None);
         }
         let known_version = known.state.version;
-        let listed_at = DualClockInstant::now(&self.inner.clock);
+        let listed_at = MonotonicAndWallTime::now(&self.inner.clock);
         let known_id = known.state.id;
         let (listed, stored, read) = futures::try_join!(
             self.list_catalog(tenant),
@@ -163,7 +166,7 @@ impl CatalogStore {
     ) -> Result<Option<ConfirmedState>, CatalogError> {
         let mut ahead = 1;
         loop {
-            let requested_at = DualClockInstant::now(&self.inner.clock);
+            let requested_at = MonotonicAndWallTime::now(&self.inner.clock);
             let version = known.state.version;
             // Fetch the next `ahead` versions of the catalog in parallel. Usually there is no newer version. If all of them exist, more
             // probably follow, so the next round fetches twice as many.
@@ -188,12 +191,12 @@ impl CatalogStore {
 
     /// Whether a catalog state that was the newest at the time `at` is too old to build on. That is the case after half of
     /// `catalog.delete-delay`, because the commits that followed it may soon be deleted.
-    pub(crate) fn is_stale(&self, at: DualClockInstant) -> bool {
+    pub(crate) fn is_stale(&self, at: MonotonicAndWallTime) -> bool {
         let kept = self.inner.config.delete_delay;
         // If `catalog.delete-delay` is 0, use one second instead. Otherwise every state would count as too old before its read has
         // finished.
         let kept = if kept.is_zero() { Duration::from_secs(1) } else { kept };
-        at.elapsed(&self.inner.clock) >= kept / 2
+        at.max_elapsed_of_both_clocks(&self.inner.clock) >= kept / 2
     }
 
     /// Loads the state from the newest readable checkpoint. Repairs the catalog if it is damaged or if `repairing` requests it.

@@ -11,10 +11,10 @@ use flamelake_block::meta::Ulid;
 
 use crate::{CatalogState, CatalogStore, Commit};
 
-/// The prefix that distinguishes the key of an [`UnflushedLogMarker`] from the name of a real write-ahead log. The two cannot collide,
+/// The prefix that distinguishes the key of an [`UnflushedRowsMarker`] from the name of a real write-ahead log. The two cannot collide,
 /// because ingester names contain no colon.
 const PREFIX: &str = "open:";
-/// The wildcard that stands for the log name in an [`UnflushedLogMarker`] that applies to all write-ahead logs.
+/// The wildcard that stands for the log name in an [`UnflushedRowsMarker`] that applies to all write-ahead logs.
 const ANY_LOG: &str = "*";
 
 /// A catalog entry which says that a write-ahead log may hold rows of the tenant that are not in blocks yet. Commits add and remove these
@@ -22,12 +22,12 @@ const ANY_LOG: &str = "*";
 ///
 /// Each marker has a unique id. A delayed commit that removes an old marker therefore cannot remove a newer marker of the same log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct UnflushedLogMarker {
+pub struct UnflushedRowsMarker {
     log: String,
     id: Ulid,
 }
 
-impl UnflushedLogMarker {
+impl UnflushedRowsMarker {
     /// Returns the name of the write-ahead log that may hold unflushed rows, as `<ingester>/<epoch>`. Returns `None` if this marker applies
     /// to all logs, which happens after a catalog repair.
     pub fn log_name(&self) -> Option<&str> {
@@ -46,7 +46,7 @@ impl UnflushedLogMarker {
     }
 
     /// Parses a key from the catalog's map of log positions. Returns `None` if the key is the name of a real write-ahead log instead of an
-    /// [`UnflushedLogMarker`].
+    /// [`UnflushedRowsMarker`].
     pub fn from_key(key: &str) -> Option<Self> {
         let (log, id) = key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
@@ -55,7 +55,7 @@ impl UnflushedLogMarker {
     }
 }
 
-impl fmt::Display for UnflushedLogMarker {
+impl fmt::Display for UnflushedRowsMarker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.log_name().unwrap_or("any log, because marks were lost"))
     }
@@ -63,12 +63,12 @@ impl fmt::Display for UnflushedLogMarker {
 
 impl Commit {
     /// Creates a commit that adds `markers_to_add`, removes `markers_to_remove`, and changes no blocks.
-    pub fn for_unflushed_log_markers(
-        markers_to_add: &[UnflushedLogMarker],
-        markers_to_remove: &[UnflushedLogMarker],
+    pub fn for_markers_of_unflushed_rows(
+        markers_to_add: &[UnflushedRowsMarker],
+        markers_to_remove: &[UnflushedRowsMarker],
     ) -> Self {
         let covered = markers_to_add.iter().map(|mark| (mark.key(), (0, 1))).collect();
-        Self { covered, drop_logs: markers_to_remove.iter().map(UnflushedLogMarker::key).collect(), ..Self::default() }
+        Self { covered, drop_logs: markers_to_remove.iter().map(UnflushedRowsMarker::key).collect(), ..Self::default() }
     }
 }
 
@@ -76,20 +76,20 @@ impl CatalogState {
     /// Returns the ingesters whose write-ahead logs may hold rows of this tenant that are not in blocks yet. Returns `None` if any ingester
     /// may hold such rows, because a catalog repair has lost this information.
     pub fn ingesters_with_unflushed_rows(&self) -> Option<BTreeSet<&str>> {
-        self.marks.iter().map(UnflushedLogMarker::ingester).collect()
+        self.marks.iter().map(UnflushedRowsMarker::ingester).collect()
     }
 }
 
 impl CatalogStore {
-    /// Generates a new [`UnflushedLogMarker`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only
+    /// Generates a new [`UnflushedRowsMarker`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only
     /// once a commit has added it to the catalog.
-    pub fn new_unflushed_log_marker(&self, log_name: &str) -> UnflushedLogMarker {
-        UnflushedLogMarker { log: log_name.to_owned(), id: self.new_id() }
+    pub fn new_unflushed_log_marker(&self, log_name: &str) -> UnflushedRowsMarker {
+        UnflushedRowsMarker { log: log_name.to_owned(), id: self.new_id() }
     }
 
-    /// Generates an [`UnflushedLogMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all
+    /// Generates an [`UnflushedRowsMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all
     /// existing markers with this one, because it cannot know which logs hold such rows.
-    pub(crate) fn new_mark_for_all_logs(&self) -> UnflushedLogMarker {
+    pub(crate) fn new_mark_for_all_logs(&self) -> UnflushedRowsMarker {
         self.new_unflushed_log_marker(ANY_LOG)
     }
 }

@@ -45,7 +45,7 @@ impl DeletePredicate {
     /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
     /// match.
     pub fn time_range_to_delete(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
-        let range = self.possibly_dropped_selector_labels(block, labels)?.is_empty().then_some(self.range)?;
+        let range = self.labels_missing_to_decide_match(block, labels)?.is_empty().then_some(self.range)?;
         if hourly::is_series_of_hourly_sums(labels) { self.whole_hours() } else { Some(range) }
     }
 
@@ -62,14 +62,14 @@ impl DeletePredicate {
     /// - `None` if the series does not match the selector or the profile type.
     /// - An empty list if the series matches.
     /// - Otherwise, the labels that the selector tests but that the series may have lost. Whether it matches is then unknown.
-    pub fn possibly_dropped_selector_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
+    pub fn labels_missing_to_decide_match(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
         // A profile without samples is stored with a special label that marks it as empty. Restore its normal labels, including the profile
         // type, so that the delete matches such profiles too.
         let labels = empty_profile::restore_profile_type_label(labels);
         let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
             match labels.get(matcher.name()) {
-                None if block.may_have_dropped_label_tested_by(matcher) => lost.push(matcher.name()),
+                None if block.may_have_dropped_matcher_label(matcher) => lost.push(matcher.name()),
                 value if matcher.matches_value(value.unwrap_or_default()) => {}
                 _ => return None,
             }

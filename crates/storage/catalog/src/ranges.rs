@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 
@@ -19,10 +19,10 @@ pub fn is_non_final_block_of_flush(meta: &BlockMeta) -> bool {
 /// A set of profile rows, described by their origin instead of being listed. Each entry pairs a shard, which is a subset of the services,
 /// with ranges of write-ahead log segments. It stands for all rows of those services in those segments.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RowSet(Vec<(Shard, Vec<LogRange>)>);
+pub(crate) struct RowSet(Vec<(Shard, Vec<WriteAheadLogRange>)>);
 
 impl RowSet {
-    pub(crate) fn new(shard: Shard, ranges: &[LogRange]) -> Self {
+    pub(crate) fn new(shard: Shard, ranges: &[WriteAheadLogRange]) -> Self {
         Self(if ranges.is_empty() { Vec::new() } else { vec![(shard, ranges.to_vec())] })
     }
 
@@ -35,7 +35,7 @@ impl RowSet {
     }
 
     /// Returns the log ranges of all shards in the set.
-    pub(crate) fn ranges(&self) -> impl Iterator<Item = &LogRange> {
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = &WriteAheadLogRange> {
         self.0.iter().flat_map(|(_, ranges)| ranges)
     }
 
@@ -53,7 +53,7 @@ impl RowSet {
         blocks.into_iter().fold(self, |rest, meta| rest.without_shard(meta.shard, &meta.log_ranges))
     }
 
-    fn without_shard(self, hole: Shard, holes: &[LogRange]) -> Self {
+    fn without_shard(self, hole: Shard, holes: &[WriteAheadLogRange]) -> Self {
         let mut rest = Vec::new();
         for (shard, ranges) in self.0 {
             if !shard.overlaps(hole) || !any_overlap(&ranges, holes) {
@@ -69,7 +69,7 @@ impl RowSet {
 }
 
 /// Whether a range in `a` overlaps a range in `b` of the same write-ahead log.
-pub(crate) fn any_overlap(a: &[LogRange], b: &[LogRange]) -> bool {
+pub(crate) fn any_overlap(a: &[WriteAheadLogRange], b: &[WriteAheadLogRange]) -> bool {
     a.iter().any(|a| b.iter().any(|b| a.overlaps(b)))
 }
 
@@ -98,7 +98,10 @@ pub(crate) fn overlapping_block_pairs(blocks: &[&BlockMeta]) -> Vec<(usize, usiz
 }
 
 /// Returns the parts of `ranges` that are outside all `holes`.
-pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = &'a LogRange>) -> Vec<LogRange> {
+pub(crate) fn subtract<'a>(
+    ranges: &[WriteAheadLogRange],
+    holes: impl IntoIterator<Item = &'a WriteAheadLogRange>,
+) -> Vec<WriteAheadLogRange> {
     let mut rest = ranges.to_vec();
     for hole in holes {
         if rest.iter().any(|range| range.overlaps(hole)) {
@@ -110,8 +113,8 @@ pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = 
 
 /// Takes log ranges with the index of their block, and returns all pairs of blocks whose ranges overlap. A pair can
 /// occur more than once. After sorting, the scan is nearly linear, because few blocks overlap.
-fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(usize, usize)> {
-    let mut sorted: Vec<(usize, &LogRange)> = ranges.collect();
+fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a WriteAheadLogRange)>) -> Vec<(usize, usize)> {
+    let mut sorted: Vec<(usize, &WriteAheadLogRange)> = ranges.collect();
     sorted.sort_by_key(|(_, range)| (&range.log, range.from));
     let mut pairs = Vec::new();
     for (at, (owner, range)) in sorted.iter().enumerate() {
@@ -129,7 +132,7 @@ mod tests {
 
     /// Subtracts `hole` from `range`, both given as `(from, to)` in the same log.
     fn check(range: (u64, u64), hole: (u64, u64), expected: &[(u64, u64)]) {
-        let of = |(from, to)| LogRange::new("one/a", from, to);
+        let of = |(from, to)| WriteAheadLogRange::new("one/a", from, to);
         let rest: Vec<_> = subtract(&[of(range)], [&of(hole)]).into_iter().map(|rest| (rest.from, rest.to)).collect();
         assert_eq!(rest, expected, "{range:?} without {hole:?}");
     }

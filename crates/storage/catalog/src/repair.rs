@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange, Ulid};
+use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange};
 use flamelake_block::shard::Shard;
 use flamelake_model::TenantId;
 use flamelake_object_storage::PutOutcome;
@@ -281,9 +281,10 @@ impl CatalogStore {
         } else {
             // Check the segments of the write-ahead logs that this repair has newly recorded as flushed. No ingester will replay their
             // rows. So these rows are lost, unless a block holds them or a delete request has removed them.
-            let skipped =
-                before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.last_flushed_segment(&log)));
-            let whole: Vec<LogRange> =
+            let skipped = before
+                .into_iter()
+                .map(|(log, from)| WriteAheadLogRange::new(&log, from, state.last_flushed_segment(&log)));
+            let whole: Vec<WriteAheadLogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
             let mut lost = RowSet::new(Shard::ALL_SERVICES, &whole);
             lost.add(audit.left_out.clone());
@@ -322,7 +323,7 @@ impl CatalogStore {
         for block in &audit.displaced {
             warn!(%tenant, %block, "the repair removed a block from the catalog, because other blocks now hold its rows or a delete request has removed them");
         }
-        for LogRange { log, from, to, .. } in &state.lost {
+        for WriteAheadLogRange { log, from, to, .. } in &state.lost {
             error!(%tenant, log, from, to, "profiles are lost: no block contains these segments of the write-ahead log");
         }
     }

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange, LogRanges, Ulid, add_checksum_to_json};
+use flamelake_block::meta::{BlockMeta, LogRanges, Ulid, WriteAheadLogRange, add_checksum_to_json};
 use serde::{Deserialize, Serialize};
 
 use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, RemovalReason, StoredCommit, check_format};
 use crate::entry::to_catalog_entry;
-use crate::marks::UnflushedLogMarker;
+use crate::marks::UnflushedRowsMarker;
 use crate::ranges::subtract;
 
 /// How many of the newest blocks are compared with a newly added block, to find an equal list of log ranges. Blocks with equal lists share
@@ -32,7 +32,7 @@ pub struct CatalogState {
     /// are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
     /// Records which write-ahead logs may hold rows of the tenant that are not in blocks yet.
-    pub marks: BTreeSet<UnflushedLogMarker>,
+    pub marks: BTreeSet<UnflushedRowsMarker>,
     /// No block with this id or a lower one can be added. This keeps a delayed commit from adding a block whose files were already deleted
     /// as garbage.
     pub floor: Ulid,
@@ -40,7 +40,7 @@ pub struct CatalogState {
     pub removed: BTreeMap<Ulid, i64>,
     /// The ranges of write-ahead logs whose rows are lost. The catalog counts these rows as flushed, but both their commit and their block
     /// are missing.
-    pub lost: Vec<LogRange>,
+    pub lost: Vec<WriteAheadLogRange>,
     /// Why each block in `removed` was removed, if its commit gave a reason.
     pub reasons: BTreeMap<Ulid, RemovalReason>,
     /// Blocks whose folder had no `block.json` when the catalog was repaired. They may have been in the lost catalog, so they must not be
@@ -110,7 +110,7 @@ pub enum InvalidCommit {
 impl CatalogState {
     /// Whether the catalog has storage format 2 or later. Such a catalog shows that every process of the cluster can read block format 2,
     /// so only then may the compactor write that format.
-    pub fn is_format_2_or_later(&self) -> bool {
+    pub fn supports_sharded_blocks(&self) -> bool {
         self.format >= CATALOG_FORMAT_WITH_SHARDS
     }
 
@@ -124,7 +124,7 @@ impl CatalogState {
 
     /// Adds a block to the set that queries read. From catalog format 2 on, only a shortened form of its metadata is kept.
     pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
-        let mut entry = if self.is_format_2_or_later() { to_catalog_entry(meta) } else { Arc::clone(meta) };
+        let mut entry = if self.supports_sharded_blocks() { to_catalog_entry(meta) } else { Arc::clone(meta) };
         // If the data of one time range is split by service into several blocks, these blocks have equal lists of log ranges. The lists can
         // be long, so sharing one copy saves most of the memory of their catalog entries.
         let mut newest =
@@ -141,14 +141,14 @@ impl CatalogState {
     }
 
     /// Returns the value that the catalog currently has for a key of [`Commit::covered`]. For the name of a write-ahead log, that is the
-    /// log's last flushed segment. For the key of an [`UnflushedLogMarker`], it is 1 if the catalog contains that marker, and 0 otherwise.
+    /// log's last flushed segment. For the key of an [`UnflushedRowsMarker`], it is 1 if the catalog contains that marker, and 0 otherwise.
     pub(crate) fn position(&self, key: &str) -> u64 {
-        UnflushedLogMarker::from_key(key)
+        UnflushedRowsMarker::from_key(key)
             .map_or_else(|| self.last_flushed_segment(key), |mark| u64::from(self.marks.contains(&mark)))
     }
 
     fn set_position(&mut self, key: &str, to: u64) {
-        match UnflushedLogMarker::from_key(key) {
+        match UnflushedRowsMarker::from_key(key) {
             Some(mark) => drop(self.marks.insert(mark)),
             None => drop(self.covered.insert(key.to_owned(), to)),
         }
@@ -182,7 +182,7 @@ impl CatalogState {
     /// Whether an ingester's flush wrote the block, and a commit that adds it would be valid now. Among other things, the block must
     /// continue each write-ahead log exactly where the catalog's blocks end.
     pub fn can_commit_flushed_block(&self, meta: &BlockMeta) -> bool {
-        let continues = |range: &LogRange| range.from == self.last_flushed_segment(&range.log);
+        let continues = |range: &WriteAheadLogRange| range.from == self.last_flushed_segment(&range.log);
         meta.sources.is_empty()
             && meta.ulid > self.floor
             && !self.lists_block(meta.ulid)
@@ -228,7 +228,7 @@ impl CatalogState {
         for (log, (from, to)) in &mut stored.commit.covered {
             let at = self.position(log);
             if *from > at {
-                self.lost.push(LogRange::new(log.clone(), at, *from));
+                self.lost.push(WriteAheadLogRange::new(log.clone(), at, *from));
             }
             *to = at.max(*to);
         }
@@ -270,7 +270,7 @@ impl CatalogState {
             self.reasons.remove(block);
         }
         for log in &commit.drop_logs {
-            match UnflushedLogMarker::from_key(log) {
+            match UnflushedRowsMarker::from_key(log) {
                 Some(mark) => drop(self.marks.remove(&mark)),
                 None => drop(self.covered.remove(log)),
             }
@@ -319,7 +319,7 @@ struct Checkpoint {
     floor: Ulid,
     removed: BTreeMap<Ulid, i64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    lost: Vec<LogRange>,
+    lost: Vec<WriteAheadLogRange>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     reasons: BTreeMap<Ulid, RemovalReason>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

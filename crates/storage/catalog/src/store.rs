@@ -68,7 +68,7 @@ impl CatalogStore {
     /// `get_format_readable_by_all` returns the highest format that all processes of the cluster can read. It returns `None` while
     /// the list of processes may be incomplete. `announce_stored_format` is called whenever a catalog has a higher format than seen before.
     #[must_use]
-    pub fn with_cluster_format_callbacks(
+    pub fn with_callbacks_for_format_upgrades(
         self,
         get_format_readable_by_all: impl Fn() -> Option<u32> + Send + Sync + 'static,
         announce_stored_format: impl Fn(u32) + Send + Sync + 'static,
@@ -92,7 +92,7 @@ impl CatalogStore {
     /// Returns how many times this process has seen a tenant with this name being erased. The name can be used again after an erasure, so a
     /// changed count shows that cached data belongs to the erased tenant.
     pub fn tenant_erasure_count(&self, tenant: &TenantId) -> u64 {
-        self.inner.limits.get().map_or(0, |limits| limits.lives().removals_since_startup(tenant))
+        self.inner.limits.get().map_or(0, |limits| limits.lives().tenant_removals_since_startup(tenant))
     }
 
     /// Locks the cache of catalog states. A tenant's name can be reused after the tenant was erased, so any state that is still cached from
@@ -158,7 +158,7 @@ impl CatalogStore {
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 
-    /// Generates a unique id for a commit, a catalog repair or an `UnflushedLogMarker`. That marker is the catalog entry which says that a
+    /// Generates a unique id for a commit, a catalog repair or an `UnflushedRowsMarker`. That marker is the catalog entry which says that a
     /// write-ahead log holds unflushed rows of the tenant.
     pub(crate) fn new_id(&self) -> Ulid {
         Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.inner.clock.random())

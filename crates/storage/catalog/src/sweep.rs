@@ -15,8 +15,7 @@ use crate::commit::Commit;
 use crate::inventory::Inventory;
 use crate::keys::{self, CatalogListing};
 use crate::{
-    CatalogCommitOutcome, CatalogError, CatalogState, CatalogStore, GracePeriodCondition, GracePeriodProgress,
-    RemovalReason,
+    CatalogCommitOutcome, CatalogError, CatalogState, CatalogStore, CleanupReason, GracePeriodProgress, RemovalReason,
 };
 
 /// Number of checkpoints that are kept regardless of their age.
@@ -204,7 +203,8 @@ impl CatalogStore {
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
-        self.advance_grace_periods(tenant, GracePeriodCondition::Unlisted, seen, self.inner.config.orphan_grace).await
+        self.advance_grace_periods_before_cleanup(tenant, CleanupReason::Unlisted, seen, self.inner.config.orphan_grace)
+            .await
     }
 
     /// Returns the removed blocks that neither a running query nor a repair can still need.

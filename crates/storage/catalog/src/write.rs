@@ -92,7 +92,7 @@ impl CatalogStore {
     }
 
     /// Whether `catalog.format-max` allows the format that
-    /// [`upgrade_catalog_to_protect_retention`](Self::upgrade_catalog_to_protect_retention) needs.
+    /// [`lock_out_retention_unaware_releases`](Self::lock_out_retention_unaware_releases) needs.
     pub fn is_retention_protection_allowed(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
@@ -102,7 +102,7 @@ impl CatalogStore {
     ///
     /// Every commit does this too, so only tenants without new commits need the call.
     #[boxed]
-    pub async fn upgrade_catalog_to_protect_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn lock_out_retention_unaware_releases(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
             self.upgrade_catalog_to_format_2(tenant).await?;
         }
@@ -220,7 +220,7 @@ impl CatalogStore {
 /// and should be attempted.
 fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<CatalogCommitOutcome> {
     let done = || Some(CatalogCommitOutcome::AlreadyDone(Arc::clone(state)));
-    if commit.is_empty() || (commit.upgrades && state.is_format_2_or_later()) || is_done_by_blocks(state, commit) {
+    if commit.is_empty() || (commit.upgrades && state.supports_sharded_blocks()) || is_done_by_blocks(state, commit) {
         return done();
     }
     let coverage = |log: &String, (from, to): &(u64, u64)| match state.position(log) {

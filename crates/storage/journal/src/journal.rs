@@ -40,7 +40,7 @@ const APPLY_QUEUE: usize = 4;
 
 /// A value that is passed to [`DurableEntrySink::apply`] together with an entry. It stays in memory and is never written to the
 /// log.
-pub type InMemoryEntryAttachment = Box<dyn std::any::Any + Send + Sync>;
+pub type DecodedEntryPayload = Box<dyn std::any::Any + Send + Sync>;
 
 /// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
 /// memory).
@@ -54,14 +54,14 @@ pub trait DurableEntrySink: Send + Sync + 'static {
 
     /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
     /// that point the segment is durable, but its pushes are not yet acknowledged.
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<InMemoryEntryAttachment>)>);
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>);
 }
 
 /// A push that is waiting until its segment is durable and has been loaded into the ingester's memory.
 #[derive(Debug)]
 struct PendingPush {
     entry: JournalEntry,
-    attachment: Option<InMemoryEntryAttachment>,
+    attachment: Option<DecodedEntryPayload>,
     done: oneshot::Sender<Result<u64, JournalError>>,
     /// The push's share of `log.queue-bytes`, held until the push is in the ingester's memory.
     bytes_permit: OwnedSemaphorePermit,
@@ -97,14 +97,14 @@ struct Shared {
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
-    late: Mutex<Option<LateLogSegment>>,
+    late: Mutex<Option<SegmentPossiblyMissedByTakeover>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
 /// A segment whose put succeeded, but too late to be trusted. Meanwhile, another process may have taken over the log, flushed it and
 /// deleted it without seeing this segment. Its rows are then not known to be safe, so its pushes have failed with [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
-pub struct LateLogSegment {
+pub struct SegmentPossiblyMissedByTakeover {
     /// Number of the segment.
     pub seq: u64,
     /// The segment's entries, in order.
@@ -178,15 +178,15 @@ impl Journal {
     /// After an error, the entry is not acknowledged, but it may have been stored and reappear when the log is replayed. Only the error
     /// code `resource_exhausted` guarantees that it was not stored.
     pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
-        self.append_with_attachment(entry, None).await
+        self.append_with_decoded_payload(entry, None).await
     }
 
     /// Like [`append`](Self::append). `decoded_payload` is passed to [`DurableEntrySink::apply`] with the entry, or dropped if
     /// the entry is not applied.
-    pub async fn append_with_attachment(
+    pub async fn append_with_decoded_payload(
         &self,
         entry: JournalEntry,
-        decoded_payload: Option<InMemoryEntryAttachment>,
+        decoded_payload: Option<DecodedEntryPayload>,
     ) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
@@ -200,7 +200,7 @@ impl Journal {
     fn enqueue(
         &self,
         entry: JournalEntry,
-        attachment: Option<InMemoryEntryAttachment>,
+        attachment: Option<DecodedEntryPayload>,
     ) -> Result<oneshot::Receiver<Result<u64, JournalError>>, JournalError> {
         let bytes = entry.encoded_bytes();
         if bytes > ENTRY_BYTES_MAX {
@@ -307,9 +307,9 @@ impl Journal {
         }
     }
 
-    /// Returns the last segment if its put succeeded too late to be trusted (see [`LateLogSegment`]). The result is final after
+    /// Returns the last segment if its put succeeded too late to be trusted (see [`SegmentPossiblyMissedByTakeover`]). The result is final after
     /// [`close`](Self::close).
-    pub fn segment_confirmed_too_late(&self) -> Option<LateLogSegment> {
+    pub fn segment_possibly_missed_by_takeover(&self) -> Option<SegmentPossiblyMissedByTakeover> {
         self.shared.late.lock().clone()
     }
 

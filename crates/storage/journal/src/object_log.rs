@@ -31,7 +31,7 @@ const DELETE_AT_ONCE: usize = 1000;
 
 /// Stores write-ahead logs in a bucket below `log/`, with one object per segment.
 #[derive(Clone, Debug)]
-pub struct ObjectLogStore {
+pub struct BucketLogStore {
     shared: Arc<Shared>,
 }
 
@@ -44,7 +44,7 @@ struct Shared {
     store_time: StoreClockEstimate,
 }
 
-impl ObjectLogStore {
+impl BucketLogStore {
     /// Creates a store for the logs in `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, tombstone_keep: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
         let store_time = StoreClockEstimate::new(Arc::clone(&clock));
@@ -53,7 +53,7 @@ impl ObjectLogStore {
 }
 
 #[async_trait]
-impl LogStore for ObjectLogStore {
+impl LogStore for BucketLogStore {
     fn clock(&self) -> &SharedClock {
         &self.shared.clock
     }

@@ -7,7 +7,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
-use crate::{FileLogStore, JournalConfig, JournalError, JournalMetrics, LogStore, ObjectLogStore};
+use crate::{BucketLogStore, FileLogStore, JournalConfig, JournalError, JournalMetrics, LogStore};
 
 /// Opens the log store that `log.url` names.
 pub fn open_log_store(
@@ -19,7 +19,7 @@ pub fn open_log_store(
     let metrics = JournalMetrics::register(registry);
     Ok(match log_folder(&config.url)? {
         Some(folder) => Arc::new(FileLogStore::open(folder, config.file_bytes.0, clock, metrics)?),
-        None => Arc::new(ObjectLogStore::new(bucket.clone(), config.tombstone_keep, clock, metrics)),
+        None => Arc::new(BucketLogStore::new(bucket.clone(), config.tombstone_keep, clock, metrics)),
     })
 }
 

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
-    DurableEntrySink, InMemoryEntryAttachment, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
+    DecodedEntryPayload, DurableEntrySink, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
     StoredLogReader, WriteAheadLogSegment, open_replayable_logs,
 };
 
@@ -49,7 +49,7 @@ impl DurableEntrySink for RecordingEntrySink {
         self.epochs.lock().push(log_name.to_owned());
     }
 
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<InMemoryEntryAttachment>)>) {
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>) {
         self.applied.lock().extend(entries.into_iter().map(|(entry, _)| (seq, entry)));
     }
 }

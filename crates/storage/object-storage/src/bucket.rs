@@ -23,7 +23,7 @@ use prometheus::Registry;
 use tokio::sync::Semaphore;
 use tracing::{Instrument as _, Span};
 
-use self::arbiter::PutIfAbsentArbiter;
+use self::arbiter::ConcurrentWriteArbiter;
 use self::local_cache::ObjectDiskCache;
 use self::upload::ObjectUpload;
 use crate::disk::{Disk, FreeSpaceLevel};
@@ -121,7 +121,7 @@ struct Inner {
     hedges: Arc<HedgeBudget>,
     spare_requests: Arc<Semaphore>,
     /// Decides between concurrent creates of the same key. It is set only for a store without conditional creates.
-    arbiter: Option<Arc<dyn PutIfAbsentArbiter>>,
+    arbiter: Option<Arc<dyn ConcurrentWriteArbiter>>,
     local_cache: Option<ObjectDiskCache>,
     disk: Option<Arc<Disk>>,
 }
@@ -182,7 +182,7 @@ impl Bucket {
 
     /// Makes an external service (`arbiter`) decide which of several concurrent put-if-absent calls succeeds. Use it for stores that lack
     /// conditional creates.
-    pub fn with_put_if_absent_arbiter(self, arbiter: Arc<dyn PutIfAbsentArbiter>) -> Self {
+    pub fn with_put_if_absent_arbiter(self, arbiter: Arc<dyn ConcurrentWriteArbiter>) -> Self {
         Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.clone_inner() }) }
     }
 
@@ -224,7 +224,7 @@ impl Bucket {
     }
 
     /// Returns a notice for users who need data to be deleted for good, if the store keeps deleted objects for some time.
-    pub fn soft_delete_notice(&self) -> Option<&'static str> {
+    pub fn warning_if_deletes_are_recoverable(&self) -> Option<&'static str> {
         self.inner.has_soft_delete.then_some(SOFT_DELETE)
     }
 
@@ -254,7 +254,7 @@ impl Bucket {
         }
     }
 
-    pub(crate) fn arbiter(&self) -> Option<Arc<dyn PutIfAbsentArbiter>> {
+    pub(crate) fn arbiter(&self) -> Option<Arc<dyn ConcurrentWriteArbiter>> {
         self.inner.arbiter.clone()
     }
 
@@ -301,7 +301,7 @@ impl Bucket {
     }
 
     /// Returns how many bytes [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between nearby ranges.
-    pub fn bytes_fetched_for_ranges(&self, ranges: &[Range<u64>]) -> u64 {
+    pub fn bytes_needed_to_fetch_ranges(&self, ranges: &[Range<u64>]) -> u64 {
         let sum = |ranges: &[Range<u64>]| ranges.iter().map(|range| range.end.saturating_sub(range.start)).sum();
         if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }

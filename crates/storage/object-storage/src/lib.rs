@@ -28,7 +28,7 @@ pub mod faulty;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
-pub use bucket::arbiter::{PutIfAbsentArbiter, PutIfAbsentArbiterError};
+pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError};
 pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
 pub use bucket::upload::ObjectUpload;
 pub use bucket::{Bucket, BucketDependencies, PutOutcome, StoredObjectMetadata};

@@ -16,7 +16,7 @@ use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
 };
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
@@ -65,9 +65,9 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block was just written")
 }
 
-fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
+fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
     let labels = [("service_name", "bench"), ("__profile_type__", CPU), ("pod", &format!("pod-{pod}"))];
-    let mut rows = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
+    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
     for profile in 0..PROFILES {
         let start = rows.stacks.len() as u32;
         let mut used: Vec<u32> = (0..SAMPLES).map(|_| stacks[random.random_range(0..stacks.len())]).collect();

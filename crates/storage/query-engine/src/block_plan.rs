@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flamelake_block::reader::{
     BlockReader, PartitionDataToRead, READ_AHEAD_BYTES_MAX, ReadAheadGuard, SampleFetchPlan, SampleReadMode,
 };
-use flamelake_block::sums::UsablePrecomputedSums;
+use flamelake_block::sums::PrecomputedSumsKind;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
@@ -152,8 +152,8 @@ impl BlockReadPlan {
         let selected = select_series(&PartitionSubsetView::new(reader, partition_numbers), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
-        if let Some(UsablePrecomputedSums::Stacks(cells)) = sums {
-            return Ok(reader.plan_service_rollup_fetch(&wanted, cells).await?);
+        if let Some(PrecomputedSumsKind::Stacks(cells)) = sums {
+            return Ok(reader.plan_fetching_sums_per_service(&wanted, cells).await?);
         }
         Ok(reader.plan_sample_fetch(&wanted, filter.from, filter.to, samples).boxed().await?)
     }

@@ -32,7 +32,7 @@ pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), ProfileSourc
 
 /// Fails if a result has more per-function points than [`ResultSizeLimits::function_points`] allows.
 pub(crate) fn check_function_points(count: usize) -> Result<(), ProfileSourceError> {
-    Ok(process_bounds().check_function_point_count(count)?)
+    Ok(process_bounds().check_points_in_function_series(count)?)
 }
 
 /// Fails if a heatmap has more dots (one per profile or span) than [`ResultSizeLimits::dots`] allows.

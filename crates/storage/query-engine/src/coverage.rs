@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
 use flamelake_block::sums::{
-    BucketedTimeRange, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind, UsablePrecomputedSums,
+    BucketedTimeRange, PrecomputedSumsKind, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind,
 };
 use flamelake_model::coverage::{
-    GroupByValues, PROCESS_POOL_LABEL, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
-    SampleSumsOfLabelGroup, add_push, find_summary_index, merge_adjacent_summaries,
+    COMBINED_PROCESSES_LABEL, GroupByValues, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
+    SampleSumsOfLabelGroup, add_push, index_of_summary_containing, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
@@ -128,7 +128,7 @@ impl<'a> Scan<'a> {
         let mut plan = ProfileTotalsReadPlan::without_precomputed_sums();
         if let Some(block) = filter.sums.and(source.sums()) {
             let of_pools;
-            let may_pool = matches!(filter.sums, Some(UsablePrecomputedSums::Pools(_)));
+            let may_pool = matches!(filter.sums, Some(PrecomputedSumsKind::Pools(_)));
             (of_pools, plan) =
                 single.cells().plan_profile_totals_reads(&block.meta().partitions[partition.part as usize], may_pool);
             if let Some(of_pools) = of_pools {
@@ -151,7 +151,7 @@ impl<'a> Scan<'a> {
     }
 
     fn labels_of_process(&self, series: u32) -> Labels {
-        self.query.sample_labels.process_labels_of(&self.partition.entries[series as usize].labels)
+        self.query.sample_labels.strip_sample_and_internal_labels(&self.partition.entries[series as usize].labels)
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
@@ -184,7 +184,7 @@ impl<'a> Scan<'a> {
             let first = member.total as u32;
             if !self.process_of.contains_key(&first) {
                 let mut labels = LabelsBuilder::from_labels(&self.labels_of_process(first));
-                labels.set(PROCESS_POOL_LABEL, &member.summary.duration_ns.to_string());
+                labels.set(COMBINED_PROCESSES_LABEL, &member.summary.duration_ns.to_string());
                 let pool = self.add_process(labels.build());
                 self.process_of.insert(first, pool);
             }
@@ -370,7 +370,7 @@ impl<'a> Totals<'a> {
         let mut times = 0..0;
         for (time_ms, total) in totals.filter(|_| !summaries.is_empty()) {
             if !times.contains(&time_ms) {
-                let summary = find_summary_index(summaries, time_ms);
+                let summary = index_of_summary_containing(summaries, time_ms);
                 times = summaries[summary].first_ms..summaries[summary].last_ms + 1;
                 at = sums[..known].binary_search_by_key(&(summary as u32), |sum| sum.0).unwrap_or_else(|_| {
                     sums.push((summary as u32, 0));
@@ -380,7 +380,7 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            SampleSumsOfLabelGroup::sort_and_merge_sums(sums);
+            SampleSumsOfLabelGroup::merge_sums_by_summary_index(sums);
         }
         self.points += sums.len() - known;
     }

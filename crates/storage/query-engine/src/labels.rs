@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
-use flamelake_model::service_list::{labels_from_service_and_type, service_list_query_labels};
+use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
 use crate::bounds::{check_label_sets, check_label_strings};
@@ -77,7 +77,7 @@ pub(crate) async fn query_label_sets(
 /// in each partition's metadata.
 pub(crate) fn needs_series(query: &PartialQuery) -> bool {
     let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
-    !is_hidden && service_list_query_labels(query).is_none()
+    !is_hidden && labels_if_query_lists_services(query).is_none()
 }
 
 async fn collect_strings(

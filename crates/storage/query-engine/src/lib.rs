@@ -38,9 +38,9 @@ mod bounds;
 pub use block_plan::{BlockReadPlan, PartitionSubsetView, query_needs_symbols};
 pub use execute::{execute, execute_cached};
 pub use merge::PartialAnswerMerger;
-pub use partition_sum::partitions_with_cached_sums;
+pub use partition_sum::partitions_with_cached_call_trees;
 pub use result_cache::{CacheKey, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
-pub use service_sum::{ServiceSampleSums, ServiceSampleSumsBuilder};
+pub use service_sum::{ServiceCostsPerStack, ServiceCostsPerStackBuilder};
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
 };

@@ -112,7 +112,7 @@ impl<'a> PartitionSumReader<'a> {
         // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory is then counted once, against the
         // cache's limit, and not also against the query's memory limit.
         let hand_out = |tree: PartialCallTree| {
-            if is_kept { tree.with_cache_entry(Arc::<PartitionSum>::clone(&sum)) } else { tree }
+            if is_kept { tree.with_trie_owned_by_cache(Arc::<PartitionSum>::clone(&sum)) } else { tree }
         };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
     }
@@ -190,7 +190,7 @@ impl<'a> PartitionSumReader<'a> {
 /// # Errors
 /// Fails like [`execute`](crate::execute()).
 #[boxed]
-pub async fn partitions_with_cached_sums(
+pub async fn partitions_with_cached_call_trees(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     cache: &QueryCacheHandle,

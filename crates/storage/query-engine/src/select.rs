@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{BucketedTimeRange, UsablePrecomputedSums};
+use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
@@ -40,7 +40,7 @@ pub(crate) struct SeriesFilter<'a> {
     sample_labels: Option<&'a SampleLabelNames>,
     processes: Option<&'a ProcessFilter>,
     /// Which kind of a block's precomputed sums can answer the query. `None` if the query cannot use any of them.
-    pub(crate) sums: Option<UsablePrecomputedSums>,
+    pub(crate) sums: Option<PrecomputedSumsKind>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
@@ -61,7 +61,7 @@ impl<'a> SeriesFilter<'a> {
             .selector
             .matchers()
             .iter()
-            .any(|matcher| matcher.name() == label_name::STACKS_DROPPED_BY_SAMPLING);
+            .any(|matcher| matcher.name() == label_name::LABEL_MARKING_DROPPED_STACKS);
         let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
         let filter =
             Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query, selection) };
@@ -69,7 +69,7 @@ impl<'a> SeriesFilter<'a> {
     }
 
     /// Decides which precomputed sums of a block give the same result as reading the individual rows.
-    fn choose_sums(&self, query: &PartialQuery) -> Option<UsablePrecomputedSums> {
+    fn choose_sums(&self, query: &PartialQuery) -> Option<PrecomputedSumsKind> {
         self.type_id
             .as_ref()
             .filter(|_| !self.stripped && SampleIdMatcher::from_selector(&self.selection.selector).is_empty())?;
@@ -80,7 +80,7 @@ impl<'a> SeriesFilter<'a> {
         match query {
             PartialQuery::Coverage(query) if query.profile_ids.is_empty() => {
                 let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLING_RULE);
-                Some(if is_pooled { UsablePrecomputedSums::Pools } else { UsablePrecomputedSums::Pushes }(cells(
+                Some(if is_pooled { PrecomputedSumsKind::Pools } else { PrecomputedSumsKind::Pushes }(cells(
                     query.cell_ms,
                 )))
             }
@@ -89,14 +89,14 @@ impl<'a> SeriesFilter<'a> {
             | PartialQuery::FunctionSums { filter, .. }
             | PartialQuery::Pprof { filter, .. } => (self.selects_only_by_service()
                 && RowFilter::new(filter).accepts_all())
-            .then(|| UsablePrecomputedSums::Stacks(cells(i64::MAX))),
+            .then(|| PrecomputedSumsKind::Stacks(cells(i64::MAX))),
             PartialQuery::FunctionSeries(query) if reads_rollups(query) && is_by_service(&query.group_by, "") => {
                 let first = query.selection.range.start();
                 let step_ms = query.step_ms;
                 let is_round = first.0.rem_euclid(step_ms) == step_ms - 1;
                 let cell_ms =
                     if query.last_point_time() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
-                cell_ms.map(cells).map(UsablePrecomputedSums::Stacks)
+                cell_ms.map(cells).map(PrecomputedSumsKind::Stacks)
             }
             _ => None,
         }
@@ -180,7 +180,7 @@ fn holds(sorted: &[Arc<str>], id: &str) -> bool {
 }
 
 fn is_stripped(labels: &Labels) -> bool {
-    labels.get(label_name::STACKS_DROPPED_BY_SAMPLING) == Some("true")
+    labels.get(label_name::LABEL_MARKING_DROPPED_STACKS) == Some("true")
 }
 
 /// The matching series of one partition.

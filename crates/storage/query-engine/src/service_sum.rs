@@ -27,7 +27,7 @@ use crate::{CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceErr
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
-pub struct ServiceSampleSums {
+pub struct ServiceCostsPerStack {
     series: Arc<[SeriesLabelsAndTimeRange]>,
     symbols: SymbolSnapshot,
     stacks: Vec<u32>,
@@ -36,9 +36,9 @@ pub struct ServiceSampleSums {
     stats: QueryStats,
 }
 
-/// Builds a [`ServiceSampleSums`]. Several tasks may add their blocks at the same time.
+/// Builds a [`ServiceCostsPerStack`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
-pub struct ServiceSampleSumsBuilder {
+pub struct ServiceCostsPerStackBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<PartialQuery>,
     series: Arc<[SeriesLabelsAndTimeRange]>,
@@ -57,7 +57,7 @@ struct GrowingSum {
     is_rest: bool,
 }
 
-impl ServiceSampleSumsBuilder {
+impl ServiceCostsPerStackBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
     /// if the query needs more detail than one total value per stack. Also returns `None` if other queries are unlikely to reuse the
     /// result.
@@ -92,7 +92,7 @@ impl ServiceSampleSumsBuilder {
 
     /// Returns the query that selects the samples to add up, and that reads their symbols. Callers use it as the cache key of the result,
     /// and to plan what to fetch from each block.
-    pub fn query_for_samples_to_sum(&self) -> &Arc<PartialQuery> {
+    pub fn input_query(&self) -> &Arc<PartialQuery> {
         &self.query
     }
 
@@ -101,7 +101,7 @@ impl ServiceSampleSumsBuilder {
         self.growing.lock().memory_bytes()
     }
 
-    /// Adds the samples of `source` to the sum. `query` must be [`Self::query_for_samples_to_sum`], or select the same rows of `source`.
+    /// Adds the samples of `source` to the sum. `query` must be [`Self::input_query`], or select the same rows of `source`.
     ///
     /// Whenever the sum exceeds its memory limit, the builder finishes it and starts an empty one. The sums that were finished in this way
     /// are returned.
@@ -113,7 +113,7 @@ impl ServiceSampleSumsBuilder {
         &self,
         source: &dyn ProfileSource,
         query: &PartialQuery,
-    ) -> Result<Vec<ServiceSampleSums>, ProfileSourceError> {
+    ) -> Result<Vec<ServiceCostsPerStack>, ProfileSourceError> {
         let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
@@ -135,7 +135,7 @@ impl ServiceSampleSumsBuilder {
         symbols: &dyn SymbolSource,
         mut values: Vec<(u32, i64)>,
         read: &QueryStats,
-    ) -> Option<ServiceSampleSums> {
+    ) -> Option<ServiceCostsPerStack> {
         let mut growing = self.growing.lock();
         growing.symbols.import_stacks_ignoring_build_ids(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
@@ -151,7 +151,7 @@ impl ServiceSampleSumsBuilder {
 
     /// Returns the summed samples, and true if they include everything that was added. The flag is false if
     /// [`Self::add_samples`] reached the memory limit, and has already returned some of the sums.
-    pub fn finish(&self) -> (ServiceSampleSums, bool) {
+    pub fn finish(&self) -> (ServiceCostsPerStack, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
         (growing.freeze(&self.series), is_whole)
@@ -163,7 +163,7 @@ impl GrowingSum {
         self.symbols.memory_bytes() + size_of_val(&self.sums[..])
     }
 
-    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> ServiceSampleSums {
+    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> ServiceCostsPerStack {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
@@ -177,7 +177,7 @@ impl GrowingSum {
         }
         stacks.shrink_to_fit();
         values.shrink_to_fit();
-        ServiceSampleSums {
+        ServiceCostsPerStack {
             series: Arc::clone(series),
             symbols: self.symbols.snapshot(),
             stacks,
@@ -187,9 +187,9 @@ impl GrowingSum {
     }
 }
 
-impl ServiceSampleSums {
+impl ServiceCostsPerStack {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`ServiceSampleSumsBuilder::new`].
+    /// that was passed to [`ServiceCostsPerStackBuilder::new`].
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -217,7 +217,7 @@ impl ServiceSampleSums {
     }
 }
 
-impl CacheableQueryResult for ServiceSampleSums {
+impl CacheableQueryResult for ServiceCostsPerStack {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
@@ -226,7 +226,7 @@ impl CacheableQueryResult for ServiceSampleSums {
 /// These methods ignore their time range arguments. The summed samples appear as a single profile, which is in the time range of every
 /// query that runs on them.
 #[async_trait]
-impl ProfileSource for ServiceSampleSums {
+impl ProfileSource for ServiceCostsPerStack {
     fn name(&self) -> String {
         "the sum of a service".to_owned()
     }

@@ -64,7 +64,7 @@ pub(crate) async fn function_tree(
     let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
     let tree = Arc::new(match granularity {
         Some(_) => FilteredSymbols::new(&matcher),
-        None => FilteredSymbols::without_function_names(&matcher),
+        None => FilteredSymbols::for_totals_only(&matcher),
     });
     if let Some(key) = key {
         cache.insert(key, &tree);
@@ -114,7 +114,7 @@ pub(crate) async fn match_locations<'a>(
     service: &'a str,
 ) -> (StackFilterLocationMatcher<'a>, MemoryReservation) {
     let charge = MemoryReservation::reserve(
-        symbols.stack_count() as usize * StackFilterLocationMatcher::WORKING_BYTES_PER_STACK,
+        symbols.stack_count() as usize * StackFilterLocationMatcher::SCRATCH_MEMORY_BYTES_PER_STACK,
     )
     .await;
     let mut matcher = StackFilterLocationMatcher::new(symbols, stacks, service);

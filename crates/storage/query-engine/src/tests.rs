@@ -178,7 +178,7 @@ fn fleet() -> Vec<TestProfile> {
         profile(
             5,
             200,
-            labels("a", CPU, &[("pod", "p1"), (label_name::STACKS_DROPPED_BY_SAMPLING, "true")]),
+            labels("a", CPU, &[("pod", "p1"), (label_name::LABEL_MARKING_DROPPED_STACKS, "true")]),
             &[("main", 999)],
         ),
     ]

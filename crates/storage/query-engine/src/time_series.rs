@@ -11,7 +11,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
-use flamelake_model::{Label, ProfileId, hourly, is_snapshot_series, is_snapshot_type};
+use flamelake_model::{Label, ProfileId, hourly, is_gauge_profile_type, is_snapshot_series};
 use foldhash::fast::RandomState;
 
 use self::points::GroupPoints;
@@ -154,7 +154,11 @@ impl<'a> Buckets<'a> {
             entries: std::sync::Arc::new([]),
             group_of: HashMap::default(),
             annotation_of: HashMap::new(),
-            all_states: query.selection.profile_type.as_ref().is_some_and(|kind| is_snapshot_type(&kind.to_string())),
+            all_states: query
+                .selection
+                .profile_type
+                .as_ref()
+                .is_some_and(|kind| is_gauge_profile_type(&kind.to_string())),
             states: HashSet::default(),
             counted: HashMap::default(),
             is_hourly: false,

@@ -13,7 +13,7 @@ use flamelake_model::query::{
     FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery, PartialResult, ProfileSelectionCriteria,
     SampleFilter,
 };
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -47,9 +47,9 @@ fn partition(random: &mut StdRng) -> PartitionRows {
     PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }
 
-fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
+fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
     let labels = [("service_name", "shop"), ("__profile_type__", CPU), ("pod", &format!("pod-{pod}"))];
-    let mut rows = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
+    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
     for profile in 0..PROFILES {
         let start = rows.stacks.len() as u32;
         for &stack in stacks {

@@ -32,7 +32,7 @@ pub(crate) fn describe_types() -> Map<String, Value> {
         ServerError, AggregatedProfileReport, MeasurementKindList, Comparison, FindingList, ReleaseList, ServiceOverviewResponse, TraceReport, EmptyResultReason,
         functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
-        admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::RefusedSenderList,
+        admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::RefusedApiClientList,
         admin::AdminChangeList, admin::AdminRepairResponse, admin::CreatedSessionToken, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
     ));
     schemas

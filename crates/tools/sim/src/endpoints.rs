@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Body;
-use flamelake_api::roles::{IngesterApi, IngesterAppendApi, IngestersForDeletes};
+use flamelake_api::roles::{IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes};
 use flamelake_compactor::Compactor;
 use flamelake_ring::RingHandle;
 use flamelake_runtime::clock::SharedClock;
@@ -67,7 +67,7 @@ impl Endpoints {
 #[derive(Clone)]
 pub(crate) struct FrontEnd {
     pub(crate) write: Arc<dyn IngesterAppendApi>,
-    pub(crate) admin: Arc<dyn IngestersForDeletes>,
+    pub(crate) admin: Arc<dyn IngesterDiscoveryForDeletes>,
     pub(crate) read: Router,
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_compactor::{CompactorConfig, CompactorPosition, TenantOwnership};
+use flamelake_compactor::{CompactorConfig, CompactorIndexAndCount, TenantOwnership};
 use flamelake_model::TenantId;
 
 use crate::release::Release;
@@ -85,12 +85,12 @@ pub(crate) fn common_format(
 /// responsible for one tenant, and both help with the merges. In the other, both are responsible for all tenants and race with each other.
 #[derive(Debug)]
 pub(crate) struct CompactorOwnership {
-    seat: Option<CompactorPosition>,
+    seat: Option<CompactorIndexAndCount>,
 }
 
 impl CompactorOwnership {
     pub(crate) fn new(layout: Layout, name: &str) -> Self {
-        let seat = CompactorPosition { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
+        let seat = CompactorIndexAndCount { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
         Self { seat: layout.0.is_multiple_of(5).then_some(seat) }
     }
 }
@@ -100,7 +100,7 @@ impl TenantOwnership for CompactorOwnership {
         self.seat.is_none_or(|seat| tenant.as_str().len() % seat.count == seat.index)
     }
 
-    fn seat(&self) -> Option<CompactorPosition> {
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
         self.seat
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedLogMarker};
+use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedRowsMarker};
 use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
 use flamelake_model::query::PartialResultWithStats;
@@ -43,7 +43,7 @@ pub enum PlantedBug {
     /// Expired blocks are removed without a grace period.
     RetentionWithoutGrace,
     /// An ingester fails to record in the catalog that its write-ahead log holds unflushed rows of the tenant. Its commit omits that entry,
-    /// the `UnflushedLogMarker`.
+    /// the `UnflushedRowsMarker`.
     MissingMark,
 }
 
@@ -94,7 +94,7 @@ impl PlantedBug {
         stored
             .commit
             .covered
-            .retain(|key, _| UnflushedLogMarker::from_key(key).is_some() != (self == Self::MissingMark));
+            .retain(|key, _| UnflushedRowsMarker::from_key(key).is_some() != (self == Self::MissingMark));
         stored.to_bytes().into()
     }
 

@@ -92,8 +92,9 @@ impl ProcessContext {
             ..CatalogConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
-        let catalog =
-            Arc::new(catalog.with_cluster_format_callbacks(common_format(&self.world, self.release, members), drop));
+        let catalog = Arc::new(
+            catalog.with_callbacks_for_format_upgrades(common_format(&self.world, self.release, members), drop),
+        );
         Storage { bucket, catalog, registry }
     }
 
@@ -265,7 +266,7 @@ impl ProcessContext {
             tokio::select! {
                 biased;
                 ending = stop => cluster.set_should_leave_ring_at_shutdown(ending == Ok(ShutdownMode::Leave)),
-                () = cluster.wait_for_id_takeover() => why = "another process took over its id",
+                () = cluster.wait_until_replaced_in_ring() => why = "another process took over its id",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());

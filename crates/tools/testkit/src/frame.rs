@@ -62,14 +62,14 @@ impl ProfileFrameBuilder {
     }
 
     /// Sets the profile id. To derive it from a number, use [`id_from_number`](Self::id_from_number).
-    pub fn id(mut self, id: [u8; 16]) -> Self {
+    pub fn profile_id(mut self, id: [u8; 16]) -> Self {
         self.id = ProfileId(id);
         self
     }
 
     /// Sets the profile id to the big-endian bytes of `number`.
     pub fn id_from_number(self, number: u128) -> Self {
-        self.id(number.to_be_bytes())
+        self.profile_id(number.to_be_bytes())
     }
 
     /// Sets the time at which the profile was taken, in Unix nanoseconds.
@@ -272,7 +272,7 @@ fn full_labels(spec: &ProfileFrameBuilder, own: &BTreeMap<String, String>) -> BT
     for (name, value) in [
         (label_name::NAME, &spec.name),
         (label_name::SERVICE_NAME, &spec.service),
-        (label_name::INTERNAL_SERVICE_NAME, &spec.service),
+        (label_name::INTERNAL_SERVICE_NAME_LABEL, &spec.service),
         (label_name::PERIOD_TYPE, &spec.period_type.0),
         (label_name::PERIOD_UNIT, &spec.period_type.1),
     ] {

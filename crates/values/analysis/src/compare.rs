@@ -28,16 +28,16 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::{ComparisonContext, ProcessCost, ProfileSetCosts};
-pub use self::outcome::{ExcessiveSlowdown, SlowdownCheckOutcome};
+pub use self::observations::{ComparisonParameters, ProcessCost, ProfileSetCosts};
+pub use self::outcome::{ExcessiveCostGrowth, SlowdownCheckOutcome};
 pub use self::result::{
-    AmbiguousRequestCostGrowth, Comparison, CostChangeAtEqualWork, CostGrowthUpperBound,
-    CostlierFunctionWithoutRegression, EstimatedRequestCountChange, FunctionCostChange, FunctionCostShares,
-    ProfileSetTotals, RegressedFunction, RegressionVerdict, SuspectedRegression, UntestedFunction,
+    Comparison, CostChangeAtEqualWork, CostGrowthUpperBound, CostlierFunctionWithoutRegression, FunctionCostChange,
+    FunctionCostShares, FunctionWithoutSignificanceTest, MoreRequestsOrSlowerCode, ProfileSetTotals, RegressedFunction,
+    RegressionVerdict, SuspectedRegression, TrafficChangeInferredFromCosts,
 };
 use self::review::{Review, is_release, prepare_contrast};
 use self::summary::WORK_NOTED;
-pub use self::table::{ComparisonRowScope, ComparisonTable, TIME_SLICES_MAX};
+pub use self::table::{ComparisonTable, TIME_SLICES_MAX, TimeSliceOrProcess};
 use self::table::{OWN, TOTAL, position};
 use self::totals::compare_totals;
 use self::work::{Estimate, Work, WorkEvidence};
@@ -105,7 +105,7 @@ impl Default for ProfileComparisonOptions {
 pub fn compare_profile_sets(
     baseline_and_candidate: [&ProfileSetCosts; 2],
     table: &ComparisonTable,
-    setup: &ComparisonContext,
+    setup: &ComparisonParameters,
     options: &ProfileComparisonOptions,
 ) -> Comparison {
     let ProfileComparisonOptions { by, confidence, limit, same_load, change_min, .. } = *options;
@@ -144,7 +144,7 @@ pub fn compare_profile_sets(
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
     found.doubt =
-        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| AmbiguousRequestCostGrowth {
+        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| MoreRequestsOrSlowerCode {
             function: function.to_owned(),
             growth: growth.additional_cost() / work.kinds[0].growth / table.totals[0],
             relative: growth.additional_cost() / growth.expected,
@@ -192,7 +192,7 @@ fn total_ratio(found: &Comparison) -> f64 {
 
 fn estimate_work<'a>(
     table: &'a ComparisonTable,
-    setup: &ComparisonContext,
+    setup: &ComparisonParameters,
     found: &Comparison,
     data: DataShape,
     contrast: Option<&Contrast<'_>>,
@@ -220,7 +220,7 @@ fn estimate_work<'a>(
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
     };
     let mut work = Work::new(table, &evidence);
-    let is_long = |side: usize| table.positions_of(ComparisonRowScope::Slice(side)).count() >= 2 * PROFILES_MIN;
+    let is_long = |side: usize| table.positions_of(TimeSliceOrProcess::Slice(side)).count() >= 2 * PROFILES_MIN;
     work.skips_warm_up = data.has_history && setup.has_two_selections && is_long(0) && is_long(1);
     work
 }
@@ -285,12 +285,12 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
         );
         found.notes.push(QueryResultCaveat::new("mix_changed", text));
     }
-    if found.is_uncorrected_for_traffic() {
+    if found.is_traffic_change_unknown() {
         let text =
             "Costs are compared as they were measured. If both sides did the same work, compare for the same load.";
         found.notes.push(QueryResultCaveat::new("work_uncertain", text));
     }
-    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowScope::Process(_)));
+    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, TimeSliceOrProcess::Process(_)));
     if noise.process_weight > 0.0 && !has_peers && found.changed_count > 0 {
         let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
         found.notes.push(QueryResultCaveat::new("single_processes", text));
@@ -328,7 +328,13 @@ impl RowWriter<'_> {
             let [baseline, candidate] = self.shares(*estimate, self.options.by);
             let function = self.work.name(*estimate);
             let reason = reason.clone();
-            UntestedFunction { function, baseline, candidate, reason, same_work: self.to_same_work(*estimate) }
+            FunctionWithoutSignificanceTest {
+                function,
+                baseline,
+                candidate,
+                reason,
+                same_work: self.to_same_work(*estimate),
+            }
         };
         found.unjudged_count = untested.len();
         found.unjudged = untested.into_iter().map(to_untested).collect();

@@ -21,7 +21,7 @@ pub struct SampleCost {
 impl SampleCost {
     /// Creates a cost from `sample_sum`, the sum of stored sample values. `multiplier` is the factor that converts this sum to a rate or an
     /// average, such as cores.
-    pub fn from_sum_and_weight(sample_sum: i64, multiplier: f64) -> Self {
+    pub fn from_sample_sum_and_multiplier(sample_sum: i64, multiplier: f64) -> Self {
         Self { sum: sample_sum, value: sample_sum as f64 * multiplier }
     }
 
@@ -66,8 +66,8 @@ impl SelfAndTotalCost {
     /// these sums to a rate or an average, such as cores.
     pub fn from_function_point(point: &FunctionPoint, profile_weight: f64) -> Self {
         Self {
-            own: SampleCost::from_sum_and_weight(point.self_value, profile_weight),
-            total: SampleCost::from_sum_and_weight(point.total, profile_weight),
+            own: SampleCost::from_sample_sum_and_multiplier(point.self_value, profile_weight),
+            total: SampleCost::from_sample_sum_and_multiplier(point.total, profile_weight),
         }
     }
 }

@@ -11,14 +11,14 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileComparisonOptions,
-    ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
+    Comparison, ComparisonParameters, ComparisonTable, ProcessCost, ProfileComparisonOptions, ProfileSetCosts,
+    TIME_SLICES_MAX, TimeSliceOrProcess, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_recording};
 use crate::watch::{
-    MeasuredResource, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression, RegressionSearch,
-    ServiceProcesses, TimeSpan, USAGE_INTERVAL_MS,
+    MeasuredResource, PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression,
+    RegressionSearch, ServiceProcesses, TimeSpan,
 };
 
 const PROFILES_PER_MINUTE: usize = 4;
@@ -110,7 +110,7 @@ impl Deploy {
 
     /// Reads both sides as the querier does.
     fn compare(&self, parts: &[ProfileSelection; 2]) -> Comparison {
-        let setup = ComparisonContext {
+        let setup = ComparisonParameters {
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
             cost: Some(MeasuredResource::Cpu),
@@ -125,13 +125,13 @@ impl Deploy {
             by_time.sort_by_key(|profile| profile.at_ms);
             for slice in by_time.chunks(2 * (profiles.len() / 2).div_ceil(TIME_SLICES_MAX)) {
                 table.add_row(
-                    ComparisonRowScope::Slice(side),
+                    TimeSliceOrProcess::Slice(side),
                     &[self.merge(slice).into()],
                     slice.len() as i64 * self.profile_ms(),
                 );
             }
             for pod in profiles.chunk_by(|left, right| left.labels == right.labels) {
-                table.add_row(ComparisonRowScope::Process(side), &[self.merge(pod).into()], 0);
+                table.add_row(TimeSliceOrProcess::Process(side), &[self.merge(pod).into()], 0);
             }
         }
         let sides = [0, 1].map(|side| self.observe(side, &selected[side]));
@@ -174,7 +174,9 @@ impl Deploy {
 
     fn watch(&self) -> Vec<Regression> {
         let to_process = |own: &[RecordedProfile]| {
-            let cells = own.chunk_by(|left, right| left.at_ms / USAGE_INTERVAL_MS == right.at_ms / USAGE_INTERVAL_MS);
+            let cells = own.chunk_by(|left, right| {
+                left.at_ms / PROCESS_COST_TIME_STEP_MS == right.at_ms / PROCESS_COST_TIME_STEP_MS
+            });
             ProcessUsageHistory {
                 labels: own[0].labels.clone(),
                 points: cells.map(|cell| self.to_point(cell)).collect(),

@@ -179,7 +179,7 @@ pub struct FindingList {
     /// Number of matching findings before the limit was applied.
     pub total: usize,
     /// How many services and releases the server has checked for findings so far.
-    pub checked: FindingCheckProgress,
+    pub checked: ProgressOfBackgroundChecks,
     /// A sentence that states the prices assumed for `cost_per_year`.
     pub price_note: String,
     /// The prices assumed for `cost_per_year`.
@@ -191,7 +191,7 @@ pub struct FindingList {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Checked")]
-pub struct FindingCheckProgress {
+pub struct ProgressOfBackgroundChecks {
     /// Whether the background checks for findings are enabled for the tenant.
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
@@ -250,7 +250,7 @@ impl ReleaseVerdict {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "EnvironmentVerdict")]
-pub struct EnvironmentVerdict {
+pub struct ReleaseVerdictInEnvironment {
     /// The name of the environment: the values of the labels that identify it, joined by `/`. It can be empty.
     pub name: String,
     /// When the release's first profile was taken in this environment.
@@ -286,7 +286,7 @@ pub struct Release {
     /// One sentence of plain text: the regression, what was compared, why the release was not judged, or what it is waiting for.
     pub reason: String,
     /// The verdict in each environment that the release has reached.
-    pub environments: Vec<EnvironmentVerdict>,
+    pub environments: Vec<ReleaseVerdictInEnvironment>,
     /// The IDs of the profile types that were compared.
     pub profile_types: Vec<String>,
     /// The selectors and time ranges of the baseline and the candidate, if they were compared. They apply to the first of `profile_types`.

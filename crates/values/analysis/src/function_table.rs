@@ -38,11 +38,11 @@ impl FunctionCostTable {
     /// sums of stored values to a rate or an average, such as cores.
     pub fn add_function_costs(&mut self, function_sums: &SelfAndTotalByFunction, profile_weight: f64) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
-            own: SampleCost::from_sum_and_weight(own, profile_weight),
-            total: SampleCost::from_sum_and_weight(total, profile_weight),
+            own: SampleCost::from_sample_sum_and_multiplier(own, profile_weight),
+            total: SampleCost::from_sample_sum_and_multiplier(total, profile_weight),
         };
         let rows = function_sums.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
-        self.own += SampleCost::from_sum_and_weight(
+        self.own += SampleCost::from_sample_sum_and_multiplier(
             function_sums.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
             profile_weight,
         );

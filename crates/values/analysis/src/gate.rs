@@ -17,11 +17,11 @@ use flamelake_model::tree::Tree;
 use serde::Serialize;
 
 use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
-pub use self::go_frames::list_benchmarked_module_patterns;
+pub use self::go_frames::function_regexes_for_benchmarked_modules;
 use crate::amount::format_aggregated_value;
 use crate::compare::{
-    ApplicationFunctions, Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProcessCost,
-    ProfileComparisonOptions, ProfileSetCosts, SlowdownCheckOutcome, compare_profile_sets,
+    ApplicationFunctions, Comparison, ComparisonParameters, ComparisonTable, ProcessCost, ProfileComparisonOptions,
+    ProfileSetCosts, SlowdownCheckOutcome, TimeSliceOrProcess, compare_profile_sets,
 };
 use crate::judge::subject::MeasuredResource;
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
@@ -102,8 +102,12 @@ pub fn compare_benchmark_runs(
     let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };
     let subject = MeasuredResource::from_profile_type(&setup.profile_type)
         .filter(|subject| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject));
-    let mut comparison_setup =
-        ComparisonContext { unit: setup.unit.clone(), has_two_selections: true, cost: subject, ..Default::default() };
+    let mut comparison_setup = ComparisonParameters {
+        unit: setup.unit.clone(),
+        has_two_selections: true,
+        cost: subject,
+        ..Default::default()
+    };
 
     let all = sort_into_benchmarks(old_and_new_runs, comparison_setup.typical_value_per_sample());
     let common = report.keep_comparable(all);
@@ -182,7 +186,7 @@ fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64
 fn compare_runs(
     benchmark: &Benchmark,
     setup: &BenchmarkCheckSettings,
-    comparison_setup: &ComparisonContext,
+    comparison_setup: &ComparisonParameters,
 ) -> Comparison {
     let merge = |runs: &Vec<BenchmarkRun>| {
         let mut all = Tree::new();
@@ -193,7 +197,7 @@ fn compare_runs(
         ComparisonTable::new(&benchmark.runs.each_ref().map(merge), comparison_setup.typical_value_per_sample());
     table.set_application_functions(setup.own_code.clone());
     for (side, runs) in benchmark.runs.iter().enumerate() {
-        runs.iter().for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1));
+        runs.iter().for_each(|run| table.add_row(TimeSliceOrProcess::Slice(side), &[run.filtered.clone().into()], 1));
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], setup));
     let options = ProfileComparisonOptions { same_load: true, ..ProfileComparisonOptions::default() };

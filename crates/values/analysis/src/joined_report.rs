@@ -10,8 +10,8 @@ use flamelake_model::function_series::SelfOrTotal;
 use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat, coverage_note};
 use crate::report::{
-    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, LineRow,
-    SourceFileLine,
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, SourceFileLine,
+    SourceLineCost,
 };
 
 /// Accumulates the cost of one row, such as a function, over the partial reports that are joined.
@@ -229,7 +229,11 @@ fn join_functions(
     rows
 }
 
-fn join_lines(pieces: &[&AggregatedProfileReport], whole: &AggregatedProfileValue, weighing: Weighing) -> Vec<LineRow> {
+fn join_lines(
+    pieces: &[&AggregatedProfileReport],
+    whole: &AggregatedProfileValue,
+    weighing: Weighing,
+) -> Vec<SourceLineCost> {
     let mut tallies = BTreeMap::<&SourceFileLine, (i64, [Tally; 2], BTreeMap<&String, Tally>)>::new();
     for (piece, row) in pieces.iter().flat_map(|piece| piece.lines.iter().map(move |row| (piece, row))) {
         let add = |tally: &mut Tally, amount: &CostWithShareOfTotal| {
@@ -244,7 +248,7 @@ fn join_lines(pieces: &[&AggregatedProfileReport], whole: &AggregatedProfileValu
     let rows = tallies.into_iter().map(|(place, (start_line, costs, inlined))| {
         let [own, total] = costs.map(|tally| weighing.amount(tally, whole));
         let inlined = inlined.into_iter().map(|(name, tally)| (name.clone(), weighing.amount(tally, whole))).collect();
-        LineRow { place: place.clone(), start_line, own, total, inlined }
+        SourceLineCost { place: place.clone(), start_line, own, total, inlined }
     });
     rows.collect()
 }

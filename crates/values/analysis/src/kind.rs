@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::type_name::{is_full_profile_type_id, is_snapshot_type, short_profile_type_name};
+use crate::type_name::{is_full_profile_type_id, is_gauge_profile_type, short_profile_type_name};
 
 /// A well-known kind of measurement, such as CPU time, that different agents store under different profile types.
 #[derive(Debug)]
@@ -132,7 +132,7 @@ impl Known {
         self.sample_types
             .iter()
             .position(|one| *one == sample_type)
-            .filter(|_| fits && is_snapshot_type(id) == is_snapshot_type(self.usual))
+            .filter(|_| fits && is_gauge_profile_type(id) == is_gauge_profile_type(self.usual))
     }
 
     fn has_relative(&self, id: &str) -> bool {
@@ -248,16 +248,16 @@ pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
 
 /// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
-pub fn usual_type_if_not_stored(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
+pub fn default_type_for_missing_measurement(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
     Known::named(measurement_name)
         .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
         .map(|known| known.usual)
 }
 
 /// Returns a warning if `requested_name` requests memory in use, but was resolved to `resolved_types` that measure allocations.
-pub fn memory_fallback_warning(requested_name: &str, resolved_types: &[String]) -> Option<&'static str> {
+pub fn warning_if_allocations_replace_inuse(requested_name: &str, resolved_types: &[String]) -> Option<&'static str> {
     let wants_use = Known::named(requested_name).is_some_and(|known| known.names[0] == "memory");
-    (wants_use && resolved_types.first().is_some_and(|id| !is_snapshot_type(id))).then_some(
+    (wants_use && resolved_types.first().is_some_and(|id| !is_gauge_profile_type(id))).then_some(
         "These are allocations, not memory in use, which the selection does not measure. Most allocated memory is soon freed, so they \
          do not show a leak.",
     )
@@ -270,14 +270,14 @@ pub fn is_same_measurement(profile_type: &str, other_type: &str) -> bool {
 
 /// Whether the profile type `other_type` measures something similar to the queried type `queried_type`, as CPU samples do to CPU time. A
 /// user may then expect to see it in the same result.
-pub fn is_related_measurement(queried_type: &str, other_type: &str) -> bool {
+pub fn is_same_or_similar_measurement(queried_type: &str, other_type: &str) -> bool {
     is_same_measurement(queried_type, other_type)
         || Known::of(queried_type).is_some_and(|known| known.has_relative(other_type))
 }
 
 /// Whether the two profile types are duplicate measurements of the same thing, and `preferred_type` is the better one. If a process stores
 /// both, only `preferred_type` should be read.
-pub fn is_preferred_duplicate(preferred_type: &str, other_type: &str) -> bool {
+pub fn is_better_source_of_measurement(preferred_type: &str, other_type: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");

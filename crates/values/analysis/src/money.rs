@@ -68,11 +68,7 @@ impl Prices {
         let text = match money_per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
             amount => {
-                format!(
-                    "{}{}",
-                    if money_per_year < 0.0 { "-" } else { "" },
-                    self.with_currency(&format_amount(amount))
-                )
+                format!("{}{}", if money_per_year < 0.0 { "-" } else { "" }, self.with_currency(&format_amount(amount)))
             }
         };
         YearlyCost { per_year: money_per_year, text }

@@ -12,7 +12,7 @@ pub mod topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use self::level::DeviationFromUsualLevel;
+use self::level::DeviationFromTimeSeriesMedian;
 use self::topic::ServiceOverviewTopic;
 use crate::finding::{Finding, Release};
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
@@ -105,7 +105,7 @@ pub struct MeasurementOverview {
     /// third of the requested range is used. `None` if there are too few profiles.
     pub usual: Option<f64>,
     /// The periods in which the series differs from `usual`, the largest difference first.
-    pub deviations: Vec<DeviationFromUsualLevel>,
+    pub deviations: Vec<DeviationFromTimeSeriesMedian>,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
     /// the function calls. If no such function is found, all functions are considered.
     pub functions: Vec<FunctionWithHottestLine>,

@@ -20,10 +20,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    GroupByValues, PROCESS_POOL_LABEL, PROCESS_POOL_WEIGHT_SCALE, PushSummaries, SampleSumsOfLabelGroup,
+    COMBINED_PROCESSES_LABEL, GroupByValues, PROCESS_POOL_WEIGHT_SCALE, PushSummaries, SampleSumsOfLabelGroup,
 };
 use flamelake_model::process::SampleLabelNames;
-use flamelake_model::{Labels, ProfileType, is_snapshot_type, label_name};
+use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +33,7 @@ use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, len
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
 use self::twins::twins_note;
-pub use self::weight_groups::EqualWeightProfiles;
+pub use self::weight_groups::ProfilesWithSameScaleFactor;
 use self::weight_groups::weigh_snapshots;
 use crate::amount::{format_aggregated_value, format_value};
 use crate::money::YearlyCost;
@@ -116,7 +116,7 @@ impl QueryResultCaveat {
     }
 
     /// Creates the caveat that the stacks are estimates, because the profiler recorded only caller-callee pairs instead of whole stacks.
-    pub fn for_estimated_stacks() -> Self {
+    pub fn for_stacks_inferred_from_calls() -> Self {
         Self::new(
             "estimated_stacks",
             "The profiler recorded calls, so stacks are estimates and can show paths that never ran. Own costs are exact.",
@@ -220,8 +220,8 @@ impl AggregatedProfileValues {
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
     pub fn new(pushes_by_profile_type: Vec<PushSummaries>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
-        let are_states =
-            is_snapshot_type(&profile_type.to_string()) || pushes_by_profile_type.iter().any(|part| part.has_states);
+        let are_states = is_gauge_profile_type(&profile_type.to_string())
+            || pushes_by_profile_type.iter().any(|part| part.has_states);
         let part_count = pushes_by_profile_type.len();
         let mut processes = Vec::new();
         for (part, coverage) in pushes_by_profile_type.into_iter().enumerate() {
@@ -229,7 +229,7 @@ impl AggregatedProfileValues {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,
                 // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
-                let weights = [PROCESS_POOL_LABEL, label_name::HOURLY_SUM_WEIGHT]
+                let weights = [COMBINED_PROCESSES_LABEL, label_name::LABEL_MARKING_HOURLY_SUMS]
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
                     [Some(weight), _] => hold_pool(&process.summaries, weight / PROCESS_POOL_WEIGHT_SCALE),
@@ -257,7 +257,7 @@ impl AggregatedProfileValues {
         }
         let mut periods: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.periods).collect();
         let spans = extend_to_edges(&mut periods, steps.range().end().0);
-        let (rate_unit, rate_scale) = rate_unit_and_factor(&profile_type);
+        let (rate_unit, rate_scale) = rate_unit_and_conversion_factor(&profile_type);
         let mut readings = Self {
             measure: if are_states { AggregationMethod::Average } else { AggregationMethod::Rate },
             unit: profile_type.sample_unit,
@@ -337,7 +337,7 @@ impl AggregatedProfileValues {
     /// Whether the list of processes includes pools. A pool is a precomputed sum over many similar processes, which is listed as
     /// if it were one process. Pools support rates but not averages, and a query cannot select an individual process within a pool.
     pub fn has_sums_over_multiple_processes(&self) -> bool {
-        self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
+        self.processes.iter().any(|process| process.labels.get(COMBINED_PROCESSES_LABEL).is_some())
     }
 
     /// Returns, for each service, the names of the labels whose values differ between the samples of one push, such as `handler`.
@@ -513,7 +513,7 @@ pub(crate) fn coverage_note(measure: AggregationMethod, covered_ms: f64, range_m
 
 /// Returns the unit in which a profile type's rate is shown, such as `cores`. Also returns the factor that converts a stored value per
 /// second to that unit.
-pub fn rate_unit_and_factor(profile_type: &ProfileType) -> (String, f64) {
+pub fn rate_unit_and_conversion_factor(profile_type: &ProfileType) -> (String, f64) {
     let seconds = match profile_type.sample_unit.as_str() {
         "nanoseconds" => 1e-9,
         "microseconds" => 1e-6,

@@ -69,7 +69,7 @@ pub struct AggregatedProfileReport {
     pub callees: Vec<CallerOrCalleeRow>,
     /// The cost of each source line of the requested function, sorted by file and line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub lines: Vec<LineRow>,
+    pub lines: Vec<SourceLineCost>,
     /// The costliest source line of each function, keyed by the function's name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<String, SourceFileLine>,
@@ -232,7 +232,7 @@ impl std::fmt::Display for SourceFileLine {
 /// The cost of one line of a function.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LineRow")]
-pub struct LineRow {
+pub struct SourceLineCost {
     /// The file and the line.
     #[serde(flatten)]
     pub place: SourceFileLine,
@@ -306,7 +306,6 @@ pub struct ScaledFlameGraph {
 /// The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(rename = "Flamebearer")]
 pub struct Flamebearer {
     /// The names that the bars refer to.
     pub names: Vec<String>,

@@ -46,7 +46,7 @@ impl CostsByTimeStep {
         for totals in function_series.totals {
             let group = self.groups.entry(totals.group).or_default();
             for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
-                let cost = SampleCost::from_sum_and_weight(point.value, weight);
+                let cost = SampleCost::from_sample_sum_and_multiplier(point.value, weight);
                 self.all[step] += cost;
                 *group.entry(step).or_default() += cost;
             }
@@ -91,7 +91,7 @@ impl CostsByTimeStep {
     ///
     /// The share is computed over a moving window of `smoothing_window_steps` time steps. See
     /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
-    pub fn fill_function_series(
+    pub fn write_time_series_into_row(
         &self,
         row: &mut FunctionRow,
         series_of_all_profiles: &[Option<f64>],
@@ -154,7 +154,7 @@ pub fn scale_series_by_share(
 #[cfg(test)]
 mod tests {
     use flamelake_model::function_series::{
-        AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionTimeSeries,
+        AllFunctionsTotalSeries, FunctionPoint, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
     };
 
     use super::*;
@@ -168,7 +168,7 @@ mod tests {
             functions: vec![FunctionTimeSeries { group: group.clone(), function: "f".to_owned(), points }],
             totals: vec![AllFunctionsTotalSeries {
                 group,
-                points: vec![AllFunctionsTotalPoint { timestamp, value: total }],
+                points: vec![TotalOfAllFunctionsAtTime { timestamp, value: total }],
             }],
         }
     }
@@ -180,7 +180,7 @@ mod tests {
         (0..6).for_each(|at| costs.add_weighted_series(part("often", 109 + at * 10, 0, 10), 1.0));
         [119, 149].into_iter().for_each(|end_ms| costs.add_weighted_series(part("seldom", end_ms, 30, 30), 1.0));
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.fill_function_series(&mut row, &[Some(2.0); 6], true, 3);
+        costs.write_time_series_into_row(&mut row, &[Some(2.0); 6], true, 3);
         assert_eq!(row.self_series, [Some(1.0); 6]);
         assert_eq!(row.total_sums, [0, 30, 0, 0, 30, 0].map(|seldom| Some(seldom + 10)));
     }
@@ -192,7 +192,7 @@ mod tests {
         costs.add_weighted_series(part("a", 109, 60, 60), 1.0);
         costs.add_weighted_series(part("b", 109, 0, 10), 6.0);
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.fill_function_series(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
+        costs.write_time_series_into_row(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
         assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
         assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
         let pod = vec![Some("b".to_owned())];

@@ -72,7 +72,7 @@ impl FilteredProfileAggregates {
 
     /// Returns the rate, average or sum in each time step of the chart. `group` selects the samples by the values of their group-by labels.
     /// With `None`, all groups count.
-    pub fn values_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
+    pub fn chart_values_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
         let series = group
             .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         match &self.samples {
@@ -90,7 +90,7 @@ impl FilteredProfileAggregates {
     /// group-by labels. With `None`, all groups count.
     pub fn sample_sums_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
         let sums = group.map_or_else(
-            || self.readings.total_sample_sum_series(),
+            || self.readings.ungrouped_sample_sums_by_step(),
             |group| self.readings.sample_sum_series_for_group(group),
         );
         let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {

@@ -1,7 +1,7 @@
 //! Splits and classifies profile type IDs, such as `memory:inuse_space:bytes:space:bytes`. The short names that users type, such as `cpu`,
 //! are handled in the module `kind`.
 
-pub use flamelake_model::is_snapshot_type;
+pub use flamelake_model::is_gauge_profile_type;
 
 /// Whether the name is a complete five-part type ID, which can be used without fetching the list of types.
 pub fn is_full_profile_type_id(name: &str) -> bool {
@@ -77,7 +77,7 @@ mod tests {
             ("wall:wall:nanoseconds:cpu:nanoseconds", false, false),
         ] {
             assert_eq!(
-                (is_snapshot_type(profile_type), is_cpu_profile_type(profile_type)),
+                (is_gauge_profile_type(profile_type), is_cpu_profile_type(profile_type)),
                 (state, cpu),
                 "{profile_type}"
             );

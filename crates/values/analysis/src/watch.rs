@@ -17,11 +17,12 @@ mod leak;
 mod outlier;
 
 pub use self::fleet::{
-    DeployedVersion, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, StackReader, TimeSpan,
-    USAGE_INTERVAL_MS, environment_name_from_labels,
+    DeployedVersion, PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection,
+    ServiceProcesses, StackReader, TimeSpan, environment_name_from_labels,
 };
 pub use self::leak::{
-    DetectableLeaks, LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakVerdict, ResourceLeak, list_leak_candidates,
+    LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, ResourceLeak,
+    list_leak_candidates,
 };
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};

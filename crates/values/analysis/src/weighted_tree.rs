@@ -109,12 +109,15 @@ pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledFlameG
 /// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
 /// weight. The integers are small enough to multiply values up to `largest_value_to_multiply` without overflow. Returns `None` if rounding
 /// would then change a weight by more than 0.05 %.
-pub fn to_integer_weights(fractional_weights: &[f64], largest_value_to_multiply: i64) -> Option<(Vec<i64>, f64)> {
+pub fn to_integer_weights_and_scale(
+    fractional_weights: &[f64],
+    largest_value_to_multiply: i64,
+) -> Option<(Vec<i64>, f64)> {
     if let [only] = fractional_weights {
         return Some((vec![1], *only));
     }
-    let scale =
-        fractional_weights.iter().copied().reduce(f64::max)? * largest_value_to_multiply.max(1) as f64 / (i64::MAX / 4) as f64;
+    let scale = fractional_weights.iter().copied().reduce(f64::max)? * largest_value_to_multiply.max(1) as f64
+        / (i64::MAX / 4) as f64;
     let weight =
         |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
     Some((fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale))

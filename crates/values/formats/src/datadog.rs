@@ -2,7 +2,7 @@
 //! profile is a file in a part of its own.
 
 use bytes::Bytes;
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::label_name;
 use serde::Deserialize;
 
@@ -101,7 +101,7 @@ pub(crate) fn series(
                 && one.label("runtime") == "go"
                 && matches!(one.label(label_name::NAME), "memory" | "mutex" | "block")
             {
-                one.labels.push((label_name::VALUES_ARE_CUMULATIVE.to_owned(), "true".to_owned()));
+                one.labels.push((label_name::CONVERT_TO_DELTAS_LABEL.to_owned(), "true".to_owned()));
             }
             series.push(one)?;
         }
@@ -123,7 +123,7 @@ fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Res
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {
         if !name.is_empty()
-            && !LabelMeaning::Noise.applies_to_label_name(name)
+            && !WellKnownLabelKind::Noise.applies_to_label_name(name)
             && !DROPPED.iter().any(|start| name.starts_with(start))
         {
             let name = RENAMED.iter().find(|(tag, _)| *tag == name).map_or(name, |(_, label)| label);

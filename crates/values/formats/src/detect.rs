@@ -5,7 +5,7 @@ mod foreign;
 mod json;
 mod protobuf;
 
-pub use self::captures::INSTRUMENTS_TRACE_ERROR;
+pub use self::captures::UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR;
 use crate::text::{is_text, lines, text};
 use crate::unpack::first_bytes;
 use crate::{ProfileFileFormat, austin, callgrind, folded, go_text, jemalloc, perf_script, pstats, tree};

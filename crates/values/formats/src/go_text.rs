@@ -8,7 +8,7 @@
 mod dump;
 mod labels;
 
-use flamelake_model::{is_snapshot_type, label_name};
+use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::{DecodeError, ProfileHeader};
 
 use crate::frame_table::SourcePosition;
@@ -110,11 +110,11 @@ pub(crate) fn series(
     let duration_nanos = if is_cumulative { 0 } else { source.duration_ns() };
     let tables = rows.finish(&ProfileHeader { time_nanos: source.from_ns, duration_nanos, ..head })?;
     let labels: &[_] = if is_cumulative {
-        &[(label_name::VALUES_ARE_CUMULATIVE, "true")]
-    } else if is_snapshot_type(&format!(":{name}")) {
+        &[(label_name::CONVERT_TO_DELTAS_LABEL, "true")]
+    } else if is_gauge_profile_type(&format!(":{name}")) {
         &[]
     } else {
-        &[(label_name::SNAPSHOT_SAMPLE_TYPES, "*")]
+        &[(label_name::LABEL_LISTING_GAUGE_TYPES, "*")]
     };
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let is_empty = tables.sample_count() == 0;

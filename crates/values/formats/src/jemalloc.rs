@@ -96,7 +96,7 @@ pub(crate) fn series(
         rows.finish(&ProfileHeader { time_nanos: source.from_ns, ..heap_samples::head(rate, has_allocations) })?;
     let mut decoded = DecodedRequestBody { skipped: skipped.messages(), ..DecodedRequestBody::default() };
     if tables.sample_count() > 0 {
-        let labels: &[_] = if has_allocations { &[(label_name::VALUES_ARE_CUMULATIVE, "true")] } else { &[] };
+        let labels: &[_] = if has_allocations { &[(label_name::CONVERT_TO_DELTAS_LABEL, "true")] } else { &[] };
         let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
         decoded.series.push(source.series_from_tables(service, "memory", labels, tables));
         decoded.warnings.extend(book.names.is_empty().then(|| NO_NAMES.to_owned()));

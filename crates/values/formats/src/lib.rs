@@ -43,7 +43,9 @@ use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables, RejectReason};
 
 pub use app_name::{AppName, quote_label_value};
 pub use body::{decode_profile_body, format_declared_by_request};
-pub use detect::{FormatDetectionError, INSTRUMENTS_TRACE_ERROR, detect_unsupported_compressed_profile};
+pub use detect::{
+    FormatDetectionError, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, detect_unsupported_compressed_profile,
+};
 pub use format::ProfileFileFormat;
 pub use pprof::{derive_profile_name, is_average_aggregation};
 pub use series::{DecodedRequestBody, ProfileContent, PushSeries, UnvalidatedProfile};

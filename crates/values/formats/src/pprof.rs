@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::{is_snapshot_type, label_name};
+use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::inflate::GzipDecompressor;
 use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 use flamelake_pprof::{DecodeError, ProtobufFieldValue, append_field, sanitise_profile_type_part};
@@ -66,8 +66,7 @@ pub(crate) fn move_to_start(message: &mut Vec<u8>, is_late: impl Fn(i64, i64) ->
 }
 
 fn parts(message: &[u8]) -> Result<ProfileFields<'_>, DecodeError> {
-    ProfileFields::read(message)
-        .map_err(|what| DecodeError::Wire { what, at: 0 }.replace_if_input_is_not_pprof(message))
+    ProfileFields::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.clarify_if_input_not_pprof(message))
 }
 
 /// Turns a pprof, gzip or plain, into a series. `None` if the body is empty.
@@ -96,8 +95,8 @@ pub(crate) fn series(
         append_field(&mut message, 10, ProtobufFieldValue::Int(source.duration_ns() as u64));
     }
     let mut declared = vec![
-        (label_name::SNAPSHOT_SAMPLE_TYPES, states.as_str()),
-        (label_name::VALUES_ARE_CUMULATIVE, if is_cumulative { "true" } else { "" }),
+        (label_name::LABEL_LISTING_GAUGE_TYPES, states.as_str()),
+        (label_name::CONVERT_TO_DELTAS_LABEL, if is_cumulative { "true" } else { "" }),
     ];
     declared.retain(|(_, value)| !value.is_empty());
     Ok(Some(source.series(&source.app.app, &name, &declared, ProfileContent::Pprof(message.into()))))
@@ -188,14 +187,14 @@ impl<'a> ProfileFields<'a> {
 
     fn declarations(&self, name: &str, types: Option<&SampleTypes>, source: &IngestQueryParams) -> Declarations {
         let mut is_cumulative =
-            source.app.labels.get(label_name::VALUES_ARE_CUMULATIVE).is_some_and(|delta| delta == "true");
+            source.app.labels.get(label_name::CONVERT_TO_DELTAS_LABEL).is_some_and(|delta| delta == "true");
         let mut states = Vec::new();
         for kind in self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))) {
             let Some(declared) = types.and_then(|types| types.get(&*kind)) else { continue };
             if declared.aggregation.as_deref().is_some_and(is_average_aggregation) {
                 states.push(sanitise_profile_type_part(&kind).into_owned());
             } else {
-                is_cumulative |= declared.cumulative == Some(true) && !is_snapshot_type(&format!("{name}:{kind}"));
+                is_cumulative |= declared.cumulative == Some(true) && !is_gauge_profile_type(&format!("{name}:{kind}"));
             }
         }
         Declarations { states: states.join(":"), is_cumulative }

@@ -19,8 +19,8 @@ pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 ///
 /// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
 /// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
-pub const PROCESS_POOL_LABEL: &str = "__pool__";
-/// The factor by which the number in the label [`PROCESS_POOL_LABEL`] is scaled. That number is a weight that compensates for the gaps
+pub const COMBINED_PROCESSES_LABEL: &str = "__pool__";
+/// The factor by which the number in the label [`COMBINED_PROCESSES_LABEL`] is scaled. That number is a weight that compensates for the gaps
 /// between profiles, and a weight of 1 is written as 1,000,000.
 pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
 
@@ -43,7 +43,7 @@ pub struct PushSummariesQuery {
     /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
     /// series is identified.
     pub sample_labels: SampleLabelNames,
-    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](PROCESS_POOL_LABEL).
+    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](COMBINED_PROCESSES_LABEL).
     /// This applies only if the query selects and groups by no label other than the service name.
     pub may_pool: bool,
 }
@@ -121,7 +121,7 @@ pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, push: Consecutive
 }
 
 /// Returns the index of the summary that includes the push at `push_time_ms`. The summaries must already be sorted and merged.
-pub fn find_summary_index(summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
+pub fn index_of_summary_containing(summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
     summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
 }
 
@@ -138,7 +138,7 @@ pub struct SampleSumsOfLabelGroup {
 
 impl SampleSumsOfLabelGroup {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn sort_and_merge_sums(sums: &mut Vec<(u32, i64)>) {
+    pub fn merge_sums_by_summary_index(sums: &mut Vec<(u32, i64)>) {
         sums.sort_by_key(|(summary, _)| *summary);
         sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -153,7 +153,7 @@ impl SampleSumsOfLabelGroup {
 /// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PushSummariesOfProcess {
-    /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels_of`].
+    /// The labels that identify the process, as returned by [`SampleLabelNames::strip_sample_and_internal_labels`].
     pub labels: Labels,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<ConsecutivePushesSummary>,
@@ -176,7 +176,7 @@ impl PushSummariesOfProcess {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| SampleSumsOfLabelGroup::sort_and_merge_sums(&mut group.sums));
+        self.groups.iter_mut().for_each(|group| SampleSumsOfLabelGroup::merge_sums_by_summary_index(&mut group.sums));
         self.summaries = summaries;
     }
 
@@ -184,7 +184,7 @@ impl PushSummariesOfProcess {
     /// merged.
     fn renumber(&mut self, joined: &[ConsecutivePushesSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
-            *summary = find_summary_index(joined, self.summaries[*summary as usize].first_ms) as u32;
+            *summary = index_of_summary_containing(joined, self.summaries[*summary as usize].first_ms) as u32;
         }
     }
 }

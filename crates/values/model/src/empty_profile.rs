@@ -10,7 +10,7 @@ use crate::{Labels, LabelsBuilder, label_name};
 
 /// The profile type id of a series, whether or not its profiles are empty.
 pub fn profile_type_of_series(labels: &Labels) -> Option<&str> {
-    labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::TYPE_OF_EMPTY_PROFILES))
+    labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::TYPE_LABEL_FOR_EMPTY_PROFILES))
 }
 
 /// Whether `name` is `__empty__`, `__states__` or `__hourly__`. These hidden labels describe how to interpret the values of a series, and
@@ -18,25 +18,27 @@ pub fn profile_type_of_series(labels: &Labels) -> Option<&str> {
 pub fn is_hidden_label(name: &str) -> bool {
     matches!(
         name,
-        label_name::TYPE_OF_EMPTY_PROFILES | label_name::SNAPSHOT_SAMPLE_TYPES | label_name::HOURLY_SUM_WEIGHT
+        label_name::TYPE_LABEL_FOR_EMPTY_PROFILES
+            | label_name::LABEL_LISTING_GAUGE_TYPES
+            | label_name::LABEL_MARKING_HOURLY_SUMS
     )
 }
 
 /// Whether the series holds empty profiles.
 pub fn is_series_of_empty_profiles(labels: &Labels) -> bool {
-    labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::TYPE_OF_EMPTY_PROFILES).is_some()
+    labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::TYPE_LABEL_FOR_EMPTY_PROFILES).is_some()
 }
 
 /// Returns the labels under which the empty profiles of a series are stored: `__profile_type__` is renamed to `__empty__`.
 pub fn labels_for_empty_profiles(labels: &Labels) -> Labels {
-    rename(labels, label_name::PROFILE_TYPE, label_name::TYPE_OF_EMPTY_PROFILES)
+    rename(labels, label_name::PROFILE_TYPE, label_name::TYPE_LABEL_FOR_EMPTY_PROFILES)
 }
 
 /// For a series of empty profiles, renames the label `__empty__` back to `__profile_type__`. Other series are returned unchanged. Match
 /// selectors against the result.
 pub fn restore_profile_type_label(labels: &Labels) -> Labels {
     if is_series_of_empty_profiles(labels) {
-        rename(labels, label_name::TYPE_OF_EMPTY_PROFILES, label_name::PROFILE_TYPE)
+        rename(labels, label_name::TYPE_LABEL_FOR_EMPTY_PROFILES, label_name::PROFILE_TYPE)
     } else {
         labels.clone()
     }

@@ -101,7 +101,7 @@ impl FunctionSearchResult {
 
     /// Whether a function with this name may be added to the search result. A full result rejects names that sort after all those it has. A
     /// rejection also sets the field `more`, which reports that the result is truncated.
-    pub fn admit_name(&mut self, name: &str) -> bool {
+    pub fn check_room_or_mark_truncated(&mut self, name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
         self.more |= is_beyond;
@@ -110,7 +110,7 @@ impl FunctionSearchResult {
 
     /// Records that a function occurs in a service. If the search result is then too large, the alphabetically last names are removed.
     pub fn add(&mut self, name: &str, service: &str, occurrence: FunctionOccurrence) {
-        if !self.admit_name(name) {
+        if !self.check_room_or_mark_truncated(name) {
             return;
         }
         let places = self.functions.entry(name.to_owned()).or_default();

@@ -85,7 +85,7 @@ impl FunctionSeriesQuery {
     /// Buckets are aligned to the end of the range, so the newest profiles always count. A remainder of less than one bucket at the start
     /// is left out.
     #[must_use]
-    pub fn with_buckets_inside_range(&self, step_ms: i64) -> Self {
+    pub fn subdivide_range_into_whole_steps(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start();
         let end = self.selection.range.end();
         let length = end.0.saturating_sub(start.0).max(1);
@@ -195,7 +195,7 @@ pub struct FunctionTimeSeries {
 
 /// The sum over all functions in one time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AllFunctionsTotalPoint {
+pub struct TotalOfAllFunctionsAtTime {
     /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// Sum of all positive samples that pass the filter and whose stack has a named frame.
@@ -209,7 +209,7 @@ pub struct AllFunctionsTotalSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// Points in ascending order, never empty.
-    pub points: Vec<AllFunctionsTotalPoint>,
+    pub points: Vec<TotalOfAllFunctionsAtTime>,
 }
 
 /// The result of a [`FunctionSeriesQuery`] for some or all of the stored profiles. Nothing in it is rounded or truncated.
@@ -263,7 +263,7 @@ impl Timestamped for FunctionPoint {
     }
 }
 
-impl Timestamped for AllFunctionsTotalPoint {
+impl Timestamped for TotalOfAllFunctionsAtTime {
     fn timestamp(&self) -> TimestampMs {
         self.timestamp
     }
@@ -294,7 +294,7 @@ mod tests {
             )
         };
         let of_totals = |totals: &AllFunctionsTotalSeries| {
-            let point = |point: &AllFunctionsTotalPoint| format!(" {}={}", point.timestamp, point.value);
+            let point = |point: &TotalOfAllFunctionsAtTime| format!(" {}={}", point.timestamp, point.value);
             format!("{}{}", name(&totals.group), totals.points.iter().map(point).collect::<String>())
         };
         let lines = series.functions.iter().map(of_function).chain(series.totals.iter().map(of_totals));
@@ -318,7 +318,7 @@ mod tests {
             group: group(name),
             points: points
                 .iter()
-                .map(|&(at, value)| AllFunctionsTotalPoint { timestamp: TimestampMs(at), value })
+                .map(|&(at, value)| TotalOfAllFunctionsAtTime { timestamp: TimestampMs(at), value })
                 .collect(),
         };
         FunctionSeriesResult {
@@ -374,9 +374,9 @@ mod tests {
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
         assert_eq!(text(query(100, 135, 10).with_all_buckets_merged()), "90..130 by 40");
         assert_eq!(query(100, 135, 10).with_all_buckets_merged().last_point_time(), TimestampMs(130));
-        assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(10)), "105..135 by 10");
-        assert_eq!(text(query(100, 135, 7).with_buckets_inside_range(i64::MAX)), "100..135 by 35");
-        assert_eq!(text(query(100, 100, 7).with_buckets_inside_range(5)), "99..100 by 1");
+        assert_eq!(text(query(100, 135, 7).subdivide_range_into_whole_steps(10)), "105..135 by 10");
+        assert_eq!(text(query(100, 135, 7).subdivide_range_into_whole_steps(i64::MAX)), "100..135 by 35");
+        assert_eq!(text(query(100, 100, 7).subdivide_range_into_whole_steps(5)), "99..100 by 1");
         let points =
             |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point_time().0, text(query));
         assert_eq!(

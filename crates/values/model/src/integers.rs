@@ -7,13 +7,13 @@
 /// The shift removes the divisor's factors of two. The remaining odd number has an inverse modulo 2⁶⁴, and multiplying by that inverse
 /// gives the exact quotient (Warren, *Hacker's Delight*, 10-16 and 10-17).
 #[derive(Clone, Copy, Debug)]
-pub struct ExactDivisor {
+pub struct FastDivisorForMultiples {
     divisor: i64,
     shift: u32,
     inverse: i64,
 }
 
-impl ExactDivisor {
+impl FastDivisorForMultiples {
     /// Prepares a divisor, which must be positive.
     pub fn new(divisor: i64) -> Self {
         let shift = divisor.trailing_zeros();
@@ -60,7 +60,7 @@ fn gcd(mut one: u64, mut other: u64) -> u64 {
 #[inline]
 pub fn common_divisor(values: impl IntoIterator<Item = i64>) -> i64 {
     let mut divisor = 0;
-    let mut prepared: Option<ExactDivisor> = None;
+    let mut prepared: Option<FastDivisorForMultiples> = None;
     for value in values {
         // The common divisor usually stops changing after a few values. All later values are then multiples of it, which this test confirms
         // without a division.
@@ -71,7 +71,7 @@ pub fn common_divisor(values: impl IntoIterator<Item = i64>) -> i64 {
         if divisor == 1 {
             break;
         }
-        prepared = i64::try_from(divisor).ok().filter(|divisor| *divisor > 0).map(ExactDivisor::new);
+        prepared = i64::try_from(divisor).ok().filter(|divisor| *divisor > 0).map(FastDivisorForMultiples::new);
     }
     i64::try_from(divisor).unwrap_or(1).max(1)
 }
@@ -93,7 +93,7 @@ mod tests {
     fn it_divides_as_division_does() {
         let numbers = [1, 2, 3, 6, 7, 10, 255, 256, 10_000_000, 1 << 61, 1 << 62, i64::MAX / 2, i64::MAX];
         for divisor in numbers {
-            let exact = ExactDivisor::new(divisor);
+            let exact = FastDivisorForMultiples::new(divisor);
             for factor in [0, 1, -1, 2, 3, -7, 1_000, i64::MAX, i64::MIN] {
                 let Some(multiple) = factor.checked_mul(divisor) else { continue };
                 assert_eq!(exact.divide(multiple), factor, "{multiple} / {divisor}");

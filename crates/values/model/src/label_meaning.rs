@@ -7,7 +7,7 @@ use crate::Labels;
 
 /// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LabelMeaning {
+pub enum WellKnownLabelKind {
     /// The version or build of the running program.
     Version,
     /// The deployment environment, such as production.
@@ -40,12 +40,12 @@ pub enum LabelMeaning {
     Noise,
 }
 
-use LabelMeaning::{
+use WellKnownLabelKind::{
     Cluster, Container, Detail, Environment, Host, Instance, Namespace, Noise, Pod, ProcessId, Profiler, Region,
     ThreadId, Version,
 };
 
-impl LabelMeaning {
+impl WellKnownLabelKind {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
     pub const DEPLOYMENT_SCOPE: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
@@ -103,10 +103,13 @@ mod tests {
 
     #[test]
     fn the_web_ui_has_the_same_names() {
-        let filters =
-            [&[Version][..], &[Region, Cluster, Namespace, Environment, Container], &LabelMeaning::PROCESS_IDENTITY]
-                .concat();
-        let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(LabelMeaning::list_label_names(&filters))});
+        let filters = [
+            &[Version][..],
+            &[Region, Cluster, Namespace, Environment, Container],
+            &WellKnownLabelKind::PROCESS_IDENTITY,
+        ]
+        .concat();
+        let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(WellKnownLabelKind::list_label_names(&filters))});
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../web/src/data/label-meanings.json");
         let text = format!("{lists}\n");
         if std::env::var_os("UPDATE_GOLDEN").is_some() {

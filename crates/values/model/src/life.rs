@@ -73,13 +73,13 @@ impl TenantLives {
     /// Use this count in the key of per-tenant state that is built during startup, and not the total number of removals. The total can jump
     /// during startup, when earlier removals are loaded. State that was built before the jump would then seem to belong to a removed
     /// tenant.
-    pub fn removals_since_startup(&self, tenant: &TenantId) -> u64 {
+    pub fn tenant_removals_since_startup(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
 
-    /// Lists the tenant names with their [number of observed removals](Self::removals_since_startup). Names with a count of 0
+    /// Lists the tenant names with their [number of observed removals](Self::tenant_removals_since_startup). Names with a count of 0
     /// are omitted.
-    pub fn removal_counts_since_startup(&self) -> HashMap<TenantId, u64> {
+    pub fn tenant_removal_counts_since_startup(&self) -> HashMap<TenantId, u64> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let ended = known.later.iter().filter(|(_, life)| life.endings > 0);
         ended.map(|(tenant, life)| (tenant.clone(), life.endings)).collect()
@@ -96,7 +96,7 @@ impl TenantLives {
 
     /// Records that the history of tenant removals has been loaded at startup. From now on, a change in a tenant name's number of removals
     /// counts as a removal that happened while this process was running.
-    pub fn mark_earlier_removals_loaded(&self) {
+    pub fn mark_tenant_removal_history_loaded(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }
 
@@ -115,13 +115,13 @@ mod tests {
         let tenant = TenantId::parse("acme").unwrap();
         assert_eq!(lives.current(&tenant).to_string(), "acme");
         lives.set_life_number(&tenant, 2);
-        lives.mark_earlier_removals_loaded();
+        lives.mark_tenant_removal_history_loaded();
         lives.set_life_number(&tenant, 2);
         assert_eq!(
-            (TenantLife::parse("acme@2"), lives.removals_since_startup(&tenant)),
+            (TenantLife::parse("acme@2"), lives.tenant_removals_since_startup(&tenant)),
             (Some(lives.current(&tenant)), 0)
         );
         lives.set_life_number(&tenant, 3);
-        assert_eq!((&*lives.current(&tenant).to_string(), lives.removals_since_startup(&tenant)), ("acme@3", 1));
+        assert_eq!((&*lives.current(&tenant).to_string(), lives.tenant_removals_since_startup(&tenant)), ("acme@3", 1));
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::{ErrorCode, HasErrorCode, Labels, empty_profile, label_name};
 
 /// Sample types that begin with one of these prefixes are snapshots, such as memory in use, and do not add up over time (see
-/// [`is_snapshot_type`]).
+/// [`is_gauge_profile_type`]).
 const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
 /// Further sample types that are snapshots and do not add up over time: heap sizes, tcmalloc's heap residency, and thread counts.
 const STATE_TYPES: [&str; 10] = [
@@ -63,7 +63,7 @@ impl fmt::Display for ProfileType {
 }
 
 /// Whether profiles of this type are snapshots of a state, such as memory in use, instead of amounts that add up over time.
-pub fn is_snapshot_type(profile_type: &str) -> bool {
+pub fn is_gauge_profile_type(profile_type: &str) -> bool {
     let mut parts = profile_type.split(':');
     let name = parts.next().unwrap_or_default();
     let kind = parts.next().unwrap_or_default();
@@ -77,13 +77,13 @@ pub fn is_snapshot_type(profile_type: &str) -> bool {
     }
 }
 
-/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_snapshot_type)
+/// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_gauge_profile_type)
 /// implies this, or its client declared that the values must be averaged.
 pub fn is_snapshot_series(labels: &Labels) -> bool {
     let Some(id) = empty_profile::profile_type_of_series(labels) else { return false };
     let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);
-    is_snapshot_type(id)
-        || labels.get(label_name::SNAPSHOT_SAMPLE_TYPES).is_some_and(|declared| declared.split(':').any(is_own))
+    is_gauge_profile_type(id)
+        || labels.get(label_name::LABEL_LISTING_GAUGE_TYPES).is_some_and(|declared| declared.split(':').any(is_own))
 }
 
 /// The error for a profile type id with too few or too many parts.
@@ -118,7 +118,7 @@ mod tests {
             mutex:contentions heap:alloc_objects wall:thread_time";
         for (ids, expected) in [(states, true), (amounts, false)] {
             ids.split_whitespace()
-                .for_each(|id| assert_eq!(is_snapshot_type(&format!("{id}:count::")), expected, "{id}"));
+                .for_each(|id| assert_eq!(is_gauge_profile_type(&format!("{id}:count::")), expected, "{id}"));
         }
     }
 
@@ -126,7 +126,10 @@ mod tests {
     fn a_declaration_makes_only_the_named_types_states() {
         let series = |kind: &str, declared: &str| {
             let id = format!("pool:{kind}:count::");
-            Labels::from_pairs([(label_name::PROFILE_TYPE, id.as_str()), (label_name::SNAPSHOT_SAMPLE_TYPES, declared)])
+            Labels::from_pairs([
+                (label_name::PROFILE_TYPE, id.as_str()),
+                (label_name::LABEL_LISTING_GAUGE_TYPES, declared),
+            ])
         };
         assert!(is_snapshot_series(&series("open", "idle:open")));
         assert!(is_snapshot_series(&empty_profile::labels_for_empty_profiles(&series("open", "open"))));

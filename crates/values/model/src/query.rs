@@ -18,8 +18,10 @@ use crate::heatmap::{HeatmapDotGroup, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
 use crate::stack_filter::StackFilter;
-pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
-use crate::top_k::{CallTreeSet, HeaviestNodesRequest, LocalTopKTree};
+pub use crate::time_series::{
+    ExemplarCandidate, ExemplarKind, PartialTimeSeries, TimeSeriesQuery, UnmergedTimeSeriesPoint,
+};
+use crate::top_k::{CallTreeOfHeaviestNodes, CallTreeSet, HeaviestNodesRequest};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
@@ -90,7 +92,7 @@ pub enum PartialQuery {
         go_pgo: Option<GoPgoOptions>,
         /// The call paths that remain after the final profile has been truncated to its largest nodes. If a stack is deeper than these
         /// paths, the responding server may replace its deeper frames with a placeholder.
-        shown: Option<Arc<LocalTopKTree>>,
+        shown: Option<Arc<CallTreeOfHeaviestNodes>>,
     },
     /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
@@ -177,7 +179,7 @@ impl PartialQuery {
     ///
     /// `new_limit_from_current` computes the new limit from the current one. The limit is never raised, and queries other than `TreeSet`
     /// are unchanged.
-    pub fn lower_complete_tree_limit(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
+    pub fn reduce_max_untruncated_tree_bytes(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
         }
@@ -251,7 +253,7 @@ pub enum PartialResult {
     /// nodes.
     TreeSet(Box<CallTreeSet>),
     /// The result of a `TreeSet` query, if the responding server sent only the call tree nodes with the largest totals.
-    LocalTopK(LocalTopKTree),
+    LocalTopK(CallTreeOfHeaviestNodes),
     /// The result of `FunctionSums`.
     FunctionSums(SelfAndTotalByFunction),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.

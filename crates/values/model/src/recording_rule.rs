@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::selector::{MatchOp, Matcher, Selector};
-use crate::{ErrorCode, HasErrorCode, ProfileType, is_snapshot_type, label_name};
+use crate::{ErrorCode, HasErrorCode, ProfileType, is_gauge_profile_type, label_name};
 
 const METRIC_NAME_BYTES_MAX: usize = 256;
 const MATCHERS_MAX: usize = 64;
@@ -104,7 +104,7 @@ impl RecordingRuleAggregation {
         // as CPU time. Other types must pass for now: a client may declare them to be snapshots, which shows only when the rule is
         // evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
-        if is_amount && !is_snapshot_type(&profile_type.to_string()) {
+        if is_amount && !is_gauge_profile_type(&profile_type.to_string()) {
             return Err(Self::cannot_average_error(profile_type));
         }
         Ok(value)

@@ -4,7 +4,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 /// A JavaScript function and its position in a file. Lines and columns count from 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct ScriptFrame {
+pub struct JavaScriptStackFrame {
     /// The name of the function.
     pub function: String,
     /// The path or URL of the file.

@@ -10,7 +10,7 @@ mod text;
 use std::collections::BTreeMap;
 
 pub use self::frame_match::FramePattern;
-pub use self::position::FramePosition;
+pub use self::position::SourceLineInFunction;
 pub use self::text::format_filter_term;
 use crate::StatusError;
 use crate::package::{CodeOrigin, FunctionSymbol};
@@ -20,7 +20,7 @@ use crate::package::{CodeOrigin, FunctionSymbol};
 pub const FOCUS_RULES_MAX: usize = 24;
 /// The prefix of the names of tenant settings such as `own-code/checkout`. Such a setting overrides which functions of the named service
 /// count as its own code, as opposed to libraries.
-pub const OWN_CODE_SETTING_PREFIX: &str = "own-code/";
+pub const CODE_OWNERSHIP_SETTING_NAME_PREFIX: &str = "own-code/";
 
 /// What a rule does with the frames that it matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub enum FrameGranularity {
     File,
     /// One frame per source line of a function.
     Line,
-    /// One frame per source line, with a name that encodes its [`FramePosition`]. This granularity is internal, and cannot be selected in a
+    /// One frame per source line, with a name that encodes its [`SourceLineInFunction`]. This granularity is internal, and cannot be selected in a
     /// filter's text form.
     Position,
 }
@@ -80,7 +80,7 @@ pub struct StackFilter {
 impl StackFilter {
     /// Parses a tenant's setting that reclassifies functions as a service's own code or as library code. It may contain only `as_own` and
     /// `as_library` rules.
-    pub fn parse_code_origin_overrides(text: &str) -> Result<Self, StatusError> {
+    pub fn from_own_or_library_rules(text: &str) -> Result<Self, StatusError> {
         let filter = Self::parse(text)?;
         let corrects = filter
             .rules
@@ -109,7 +109,7 @@ impl StackFilter {
     }
 
     /// Whether applying the filter requires classifying functions as the service's own code, library code or runtime code.
-    pub fn needs_code_origins(&self) -> bool {
+    pub fn needs_own_vs_library_classification(&self) -> bool {
         self.is_own_only || self.rules.iter().any(|(_, frames)| frames.is_by_origin())
     }
 

@@ -42,9 +42,9 @@ pub use self::call_trie::{CallTrie, TrieId};
 pub use self::common_paths::CallPathUnion;
 pub use self::function_fold::FunctionSumCalculator;
 pub use self::global::{GlobalTopKTree, TopKSearchOutcome};
-pub use self::local::{HeaviestNodesRequest, LocalTopKNode, LocalTopKTree, PrunedTreeSet};
+pub use self::local::{CallTreeOfHeaviestNodes, HeaviestNodesRequest, HeavyCallTreeNode, PrunedTreeSet};
 pub use self::source_tree::PartialCallTree;
-pub use self::whole::{CachedCallTries, CompleteTreeConditions};
+pub use self::whole::{CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
@@ -126,16 +126,16 @@ impl CallTreeSet {
     }
 
     /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. `cache_entry` is the entry
-    /// that holds this set. Each copied tree [keeps a reference](PartialCallTree::with_cache_entry) to it, so that the cache, and not
+    /// that holds this set. Each copied tree [keeps a reference](PartialCallTree::with_trie_owned_by_cache) to it, so that the cache, and not
     /// the query, counts the memory of the shared paths.
     #[must_use]
-    pub fn clone_from_cache(
+    pub fn clone_referencing_cache_entry(
         &self,
         requested_nodes: HeaviestNodesRequest,
         cache_entry: &Arc<dyn Any + Send + Sync>,
     ) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(requested_nodes) };
-        self.trees.iter().for_each(|tree| shared.add(tree.clone().with_cache_entry(Arc::clone(cache_entry))));
+        self.trees.iter().for_each(|tree| shared.add(tree.clone().with_trie_owned_by_cache(Arc::clone(cache_entry))));
         shared
     }
 

@@ -26,7 +26,7 @@ pub use self::bars::TRUNCATED_NODE_NAME;
 pub(crate) use self::bars::{Bar, Drawable, Label};
 pub(crate) use self::drawn::DrawnNodes;
 pub(crate) use self::reader::Reader;
-pub use self::view::{TreeView, ViewNode};
+pub use self::view::{TreeView, TruncatedCallTreeNode};
 
 /// Index of the virtual root.
 pub const ROOT_NODE: u32 = 0;

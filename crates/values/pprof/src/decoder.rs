@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use flamelake_model::source_map::ScriptFrame;
+use flamelake_model::source_map::JavaScriptStackFrame;
 use flamelake_model::{ProfileId, label_name};
 
 use crate::error::DecodeError;
@@ -81,7 +81,7 @@ impl ProfileDecoder {
         let uncompressed_bytes_max =
             if uncompressed_bytes_max == 0 { u32::MAX as usize - 1 } else { uncompressed_bytes_max };
         let message = self.inflater.decompress(bytes, uncompressed_bytes_max)?;
-        self.profile.scan(message).map_err(|error| error.replace_if_input_is_not_pprof(message))?;
+        self.profile.scan(message).map_err(|error| error.clarify_if_input_not_pprof(message))?;
         self.bytes = message.len();
         Ok(self.stats())
     }
@@ -117,7 +117,7 @@ impl ProfileDecoder {
     }
 
     /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`ProfileTables`].
-    pub fn content_identity_bytes(&self) -> &[u8] {
+    pub fn uncompressed_bytes_or_content_hash(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 
@@ -144,13 +144,13 @@ impl ProfileDecoder {
 
     /// Lists the JavaScript frames of a validated profile that a source map could resolve. The list can contain entries with an empty file
     /// name, which cannot be resolved. They are kept because replacements are later matched to frames by their position in the list.
-    pub fn list_script_frames(&self, language: Language) -> Vec<ScriptFrame> {
+    pub fn list_javascript_frames(&self, language: Language) -> Vec<JavaScriptStackFrame> {
         crate::script_frames::list(&self.profile, self.texts(), language)
     }
 
-    /// Replaces the frames from [`Self::list_script_frames`] with their source-mapped originals.
+    /// Replaces the frames from [`Self::list_javascript_frames`] with their source-mapped originals.
     /// Entries that are `None` stay unchanged.
-    pub fn replace_script_frames(&mut self, source_mapped_frames: &[Option<ScriptFrame>]) {
+    pub fn replace_javascript_frames(&mut self, source_mapped_frames: &[Option<JavaScriptStackFrame>]) {
         let message = message(&self.inflater, self.tables.as_ref());
         crate::script_frames::replace(&mut self.profile, message, &mut self.rewritten, source_mapped_frames);
     }
@@ -186,7 +186,7 @@ impl ProfileDecoder {
 
     /// Whether this looks like a custom Go profile, created with `pprof.NewProfile`, judging by its sample type, period and duration. Such
     /// a profile counts the objects that exist at one moment, not events over time.
-    pub fn is_go_custom_snapshot_profile(&self) -> bool {
+    pub fn looks_like_custom_go_profile(&self) -> bool {
         let ScannedProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
             return false;
         };
@@ -279,7 +279,7 @@ impl ProfileDecoder {
     ///
     /// # Errors
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
-    pub fn build_profile_frames(
+    pub fn build_profile_frames_for_ingesters(
         &mut self,
         grouped_samples: &SamplesGroupedByLabels,
         id: ProfileId,
@@ -310,7 +310,7 @@ impl ProfileDecoder {
             return Ok(Vec::new());
         }
         let split = self.group_samples_by_labels(series_labels)?;
-        self.build_profile_frames(&split, id)
+        self.build_profile_frames_for_ingesters(&split, id)
     }
 
     fn texts(&self) -> StringBuffers<'_> {

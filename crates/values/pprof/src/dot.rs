@@ -9,7 +9,7 @@ use crate::merge::PprofBuilder;
 
 /// Before a DOT graph is built, the profile's call tree is truncated to this many nodes, or to the requested number of graph nodes if that
 /// is larger.
-pub const DOT_INPUT_TREE_NODES: usize = 512;
+pub const MIN_NODE_BUDGET_FOR_DOT: usize = 512;
 /// Default number of nodes in the graph.
 pub const DOT_NODES_DEFAULT: usize = 100;
 

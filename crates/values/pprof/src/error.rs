@@ -156,7 +156,7 @@ impl DecodeError {
 
     /// Replaces the error with [`Self::Foreign`] if the bytes are recognisably something other than pprof, such as an HTML page. Naming
     /// what was sent helps the user more than a byte offset.
-    pub fn replace_if_input_is_not_pprof(self, bytes: &[u8]) -> Self {
+    pub fn clarify_if_input_not_pprof(self, bytes: &[u8]) -> Self {
         describe_foreign(bytes).map_or(self, Self::Foreign)
     }
 }

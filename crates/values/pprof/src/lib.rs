@@ -43,18 +43,18 @@ mod dot;
 pub use append::{ProtobufFieldValue, append_field};
 pub use coverage::MergedProfileTiming;
 pub use decoder::{ProfileDecoder, ProfileStats};
-pub use dot::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, render_dot_graph};
+pub use dot::{DOT_NODES_DEFAULT, MIN_NODE_BUDGET_FOR_DOT, render_dot_graph};
 pub use error::{DecodeError, RejectReason};
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
 pub use merge::{
-    FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
+    FUNCTION_NAME_OF_LABEL_PLACEHOLDER, FunctionToIntern, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
 };
 pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
 pub use split::{LabelledSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofSum;
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
-pub use truncate::ExpectedTruncationResult;
+pub use truncate::FlameGraphTruncationSummary;
 pub use unnamed::unsymbolised_frame_name;
 pub use validate::ProfileLimits;
 pub use write::try_append_pprof_metadata;

@@ -1,7 +1,7 @@
 //! Lists the JavaScript frames that a source map can resolve, and replaces them with their original
 //! names and positions.
 
-use flamelake_model::source_map::ScriptFrame;
+use flamelake_model::source_map::JavaScriptStackFrame;
 use hashbrown::{HashMap, HashSet};
 
 use crate::language::Language;
@@ -18,7 +18,11 @@ const FRAMES_MAX: usize = 50_000;
 ///
 /// The list ends with one extra entry per script, with column 0. These entries let the server find a script's source map even if the
 /// profile lacks column numbers, so that it can warn the sender. The list is empty if all scripts belong to libraries or the runtime.
-pub(crate) fn list(profile: &ScannedProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
+pub(crate) fn list(
+    profile: &ScannedProfile,
+    texts: StringBuffers<'_>,
+    language: Language,
+) -> Vec<JavaScriptStackFrame> {
     if profile.line_columns.is_empty() && !matches!(language, Language::NodeJs | Language::Unknown) {
         return Vec::new();
     }
@@ -43,7 +47,7 @@ pub(crate) fn list(profile: &ScannedProfile, texts: StringBuffers<'_>, language:
         // Pyroscope's Node.js SDK names functions `file:function:line`, so extract the middle part.
         let inner = name.strip_suffix(&format!(":{sampled}")).and_then(|name| name.rsplit_once(':'));
         let function = inner.map_or(&*name, |(_, function)| function).to_owned();
-        Some(ScriptFrame { function, file: file.into_owned(), start_line, start_column, line: sampled })
+        Some(JavaScriptStackFrame { function, file: file.into_owned(), start_line, start_column, line: sampled })
     };
     profile
         .line_columns
@@ -54,12 +58,12 @@ pub(crate) fn list(profile: &ScannedProfile, texts: StringBuffers<'_>, language:
         .collect()
 }
 
-fn list_scripts(profile: &ScannedProfile, texts: StringBuffers<'_>) -> Vec<ScriptFrame> {
+fn list_scripts(profile: &ScannedProfile, texts: StringBuffers<'_>) -> Vec<JavaScriptStackFrame> {
     let files: HashSet<i64> = profile.functions.iter().map(|function| function.filename).collect();
     let spans = files.into_iter().map(|at| profile.strings[at as usize]);
     let paths = spans.filter(|span| span.len as usize <= TEXT_BYTES_MAX).map(|span| texts.str(span));
     let scripts = paths.filter(|path| is_own_script(path)).take(FRAMES_MAX);
-    scripts.map(|path| ScriptFrame { file: path.into_owned(), ..ScriptFrame::default() }).collect()
+    scripts.map(|path| JavaScriptStackFrame { file: path.into_owned(), ..JavaScriptStackFrame::default() }).collect()
 }
 
 fn is_own_script(file: &str) -> bool {
@@ -73,7 +77,7 @@ pub(crate) fn replace(
     profile: &mut ScannedProfile,
     message: &[u8],
     rewritten: &mut Vec<u8>,
-    originals: &[Option<ScriptFrame>],
+    originals: &[Option<JavaScriptStackFrame>],
 ) {
     let mut last_id = profile.functions.iter().map(|function| function.id).max().unwrap_or(0);
     let mut known: HashMap<&str, u32> = HashMap::new();

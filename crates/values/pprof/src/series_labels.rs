@@ -25,10 +25,10 @@ pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_t
     // The label `__states__` lists the sample types that measure a current state, such as memory in use: `inuse_space:inuse_objects`. This
     // series has only one sample type. If the label lists that type, reduce the label to it. Otherwise remove the label.
     if labels
-        .remove(label_name::SNAPSHOT_SAMPLE_TYPES)
+        .remove(label_name::LABEL_LISTING_GAUGE_TYPES)
         .is_some_and(|states| states.split(':').any(|state| state == kind))
     {
-        labels.set(label_name::SNAPSHOT_SAMPLE_TYPES, &kind);
+        labels.set(label_name::LABEL_LISTING_GAUGE_TYPES, &kind);
     }
     labels.set(label_name::SAMPLE_TYPE, &kind);
     labels.set(label_name::SAMPLE_UNIT, &unit);

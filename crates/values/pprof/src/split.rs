@@ -191,11 +191,11 @@ fn merged_labels<'a>(
 /// Labels that the server sets or removes. A client's values for them are not stored.
 const SERVER_LABELS: [&str; 11] = [
     label_name::TENANT_ID,
-    label_name::HOURLY_SUM_WEIGHT,
-    label_name::VALUES_ARE_CUMULATIVE,
-    label_name::TYPE_OF_EMPTY_PROFILES,
-    label_name::ORDER_HINT,
-    label_name::INTERNAL_SERVICE_NAME,
+    label_name::LABEL_MARKING_HOURLY_SUMS,
+    label_name::CONVERT_TO_DELTAS_LABEL,
+    label_name::TYPE_LABEL_FOR_EMPTY_PROFILES,
+    label_name::IGNORED_ORDER_LABEL,
+    label_name::INTERNAL_SERVICE_NAME_LABEL,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
     label_name::SAMPLE_TYPE,

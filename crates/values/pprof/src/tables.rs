@@ -543,7 +543,7 @@ mod tests {
         decoder.validate(&limits).unwrap();
         assert_eq!((stats.samples, decoder.normalise()), (2, 2));
         let split = decoder.group_samples_by_labels(&labels).unwrap();
-        assert_eq!(decoder.build_profile_frames(&split, id).unwrap(), of_message);
+        assert_eq!(decoder.build_profile_frames_for_ingesters(&split, id).unwrap(), of_message);
         assert_eq!(of_message.len(), 1);
     }
 

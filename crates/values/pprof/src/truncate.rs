@@ -19,7 +19,7 @@ const TRUNCATION_MARKER: &str = "\0cut";
 /// For a pprof query with a node limit, the querier first computes the flame graph. It then fetches the stacks, cut down to the call paths
 /// in that graph. The merged stacks must have the same total and node count as the graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ExpectedTruncationResult {
+pub struct FlameGraphTruncationSummary {
     /// The sum of all sample values.
     pub total: i64,
     /// The smallest total of any node that the flame graph shows. Call tree nodes with a smaller total are cut off.
@@ -148,13 +148,14 @@ impl PprofBuilder {
     /// the samples do not match it. That happens if the flame graph was built from other samples, or if some samples are negative or have
     /// no function.
     #[must_use]
-    pub fn try_finish_truncation(&mut self, flame_graph: ExpectedTruncationResult) -> bool {
+    pub fn try_truncate_like_flame_graph(&mut self, flame_graph: FlameGraphTruncationSummary) -> bool {
         let paths = Paths::of(self);
         let nodes = paths.totals[1..].iter().filter(|total| **total >= flame_graph.threshold).count();
         let is_named = (0..self.locations.len() as u32).all(|at| {
             !self.location_lines(at).is_empty() || self.is_truncation_marker(self.locations[at as usize].mapping)
         });
-        let is_same = is_named && flame_graph == ExpectedTruncationResult { total: paths.totals[0], nodes, ..flame_graph };
+        let is_same =
+            is_named && flame_graph == FlameGraphTruncationSummary { total: paths.totals[0], nodes, ..flame_graph };
         if is_same {
             self.keep(paths, flame_graph.threshold);
         }

@@ -279,22 +279,22 @@ impl ServiceUsageCounters {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SenderList")]
-pub struct RefusedSenderList {
-    pub senders: Vec<RefusedSender>,
+pub struct RefusedApiClientList {
+    pub senders: Vec<RefusedApiClient>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RefusedSender")]
-pub struct RefusedSender {
+pub struct RefusedApiClient {
     #[serde(flatten)]
-    pub sender: RefusedSenderKey,
+    pub sender: RefusedApiClientAndReason,
     pub last_at_ms: i64,
     pub requests: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Sender")]
-pub struct RefusedSenderKey {
+pub struct RefusedApiClientAndReason {
     pub token: String,
     pub address: String,
     pub tenant: String,

@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use clap::Args;
-use flamelake_analysis::compare::{Comparison, ExcessiveSlowdown, SlowdownCheckOutcome, format_percent_change};
+use flamelake_analysis::compare::{Comparison, ExcessiveCostGrowth, SlowdownCheckOutcome, format_percent_change};
 
 use super::percent;
 use crate::exit::ErrorWithExitCode;
@@ -37,7 +37,7 @@ impl GateArgs {
         let Some(most) = self.fail_over else { return Ok(Vec::new()) };
         let outcome = found.describe_cost_growth_check(most / 100.0, str::to_owned);
         match found.check_cost_growth_limit(most / 100.0) {
-            SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
+            SlowdownCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
                 let growth = growth * 100.0;
                 let same = if self.same_load { "load" } else { "work" };
                 let caveat = if found.tested == 0 { "; with so few profiles, chance was not ruled out" } else { "" };

@@ -187,7 +187,9 @@ impl Diff {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_analysis::compare::{CostChangeAtEqualWork, FunctionCostChange, ProfileSetTotals, UntestedFunction};
+    use flamelake_analysis::compare::{
+        CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest, ProfileSetTotals,
+    };
 
     use super::*;
 
@@ -259,7 +261,8 @@ mod tests {
             code(&["--fail-over", "5", "--same-load"], &slower),
             "the total grew by 94.00 % for the same load, more than 5 %"
         );
-        let unjudged = UntestedFunction { reason: "few".to_owned(), ..UntestedFunction::default() };
+        let unjudged =
+            FunctionWithoutSignificanceTest { reason: "few".to_owned(), ..FunctionWithoutSignificanceTest::default() };
         let nothing = Comparison { unjudged: vec![unjudged], ..Comparison::default() };
         assert!(check(&[], &nothing).is_ok());
         assert!(code(&["--fail-over", "1%"], &nothing).ends_with("was not checked: few"));

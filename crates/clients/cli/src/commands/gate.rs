@@ -114,7 +114,7 @@ impl Gate {
         match self.output {
             GateFormat::Json => {
                 report
-                    .describe_files_and_unjudged_benchmarks(str::to_owned)
+                    .describe_runs_and_uncompared_benchmarks(str::to_owned)
                     .iter()
                     .for_each(|fact| print_to_stderr(&escape_line_breaks(fact)));
                 let nothing = Comparison::default();
@@ -152,7 +152,7 @@ impl Gate {
         }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
-        if let Some((function, explanation)) = worst.comparison.find_blamed_function_mut() {
+        if let Some((function, explanation)) = worst.comparison.find_main_regression_explanation_mut() {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }

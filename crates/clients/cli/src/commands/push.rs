@@ -19,8 +19,8 @@ use flamelake_api::push::v1::PushRequest;
 use flamelake_client::push;
 use flamelake_client::{CallError, Client, retry_transient};
 use flamelake_formats::{
-    FormatDetectionError, INSTRUMENTS_TRACE_ERROR, ProfileFileFormat, decompress, derive_profile_name,
-    detect_unsupported_compressed_profile, is_compressed,
+    FormatDetectionError, ProfileFileFormat, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, decompress,
+    derive_profile_name, detect_unsupported_compressed_profile, is_compressed,
 };
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
@@ -256,7 +256,7 @@ impl PushInput {
             .to_string_lossy()
             .to_ascii_lowercase()
             .replace(['-', '_', '.'], "");
-        self.push.label(label_name::VALUES_ARE_CUMULATIVE) == Some("false")
+        self.push.label(label_name::CONVERT_TO_DELTAS_LABEL) == Some("false")
             || ["deltaheap", "deltamutex", "deltablock", "deltaprof"].iter().any(|word| name.contains(word))
             || counters::is_difference(profile)
     }
@@ -363,7 +363,7 @@ impl Push {
                 continue;
             }
             if path.extension().is_some_and(|own| own == "trace") && path.join("form.template").exists() {
-                bail!("push {}: {INSTRUMENTS_TRACE_ERROR}", name(path));
+                bail!("push {}: {UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR}", name(path));
             }
             for found in folder::files(path)? {
                 let mut push = self.clone();

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 
 use flamelake_analysis::reading::AggregatedProfileValue;
-use flamelake_analysis::reading_text::value_in_profile_unit;
+use flamelake_analysis::reading_text::rounded_average_or_sample_sum;
 use flamelake_analysis::report::CallerOrCalleeRow;
 use flamelake_client::readings::{prune_call_tree, share_of_root};
 use serde_json::json;
@@ -104,8 +104,8 @@ pub(crate) fn flamegraph_rows(tree: &[CallerOrCalleeRow], cut: FrameLimits, whol
         rows.push(vec![
             json!(depth),
             json!(function),
-            json!(value_in_profile_unit(whole.measure, own.sum, own.value)),
-            json!(value_in_profile_unit(whole.measure, total.sum, total.value)),
+            json!(rounded_average_or_sample_sum(whole.measure, own.sum, own.value)),
+            json!(rounded_average_or_sample_sum(whole.measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(whole.value_unit),

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use flamelake_analysis::reading_text::value_in_profile_unit;
-use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal, LineRow};
+use flamelake_analysis::reading_text::rounded_average_or_sample_sum;
+use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal, SourceLineCost};
 use serde_json::json;
 
 use super::canvas::{value_columns, value_text};
@@ -16,7 +16,7 @@ const CONTEXT: i64 = 5;
 
 /// A callback that returns the source lines for the rows of one file, or a message that explains why they are
 /// unavailable.
-type ReadSource<'a> = dyn Fn(&[LineRow]) -> Result<Vec<String>, String> + 'a;
+type ReadSource<'a> = dyn Fn(&[SourceLineCost]) -> Result<Vec<String>, String> + 'a;
 
 /// The per-line costs of one function, optionally with those of a baseline.
 pub(crate) struct Listing<'a> {
@@ -44,12 +44,11 @@ impl Listing<'_> {
             "reading_unit",
         ]);
         for (side, report) in self.sides() {
-            for LineRow { place, own, total, .. } in &report.lines {
+            for SourceLineCost { place, own, total, .. } in &report.lines {
                 let mut row = vec![json!(side), json!(self.function), json!(place.file), json!(place.line)];
-                row.extend(
-                    [own, total]
-                        .map(|amount| json!(value_in_profile_unit(report.total.measure, amount.sum, amount.value))),
-                );
+                row.extend([own, total].map(|amount| {
+                    json!(rounded_average_or_sample_sum(report.total.measure, amount.sum, amount.value))
+                }));
                 row.extend([json!(own.value), json!(total.value), json!(report.total.value_unit)]);
                 rows.push(row);
             }
@@ -82,8 +81,8 @@ impl Listing<'_> {
     }
 }
 
-fn draw_file(out: &mut String, rows: &[LineRow], source: &[String], screen: &Screen) {
-    let by_line: BTreeMap<i64, &LineRow> = rows.iter().map(|row| (row.place.line, row)).collect();
+fn draw_file(out: &mut String, rows: &[SourceLineCost], source: &[String], screen: &Screen) {
+    let by_line: BTreeMap<i64, &SourceLineCost> = rows.iter().map(|row| (row.place.line, row)).collect();
     let start = rows[0].start_line;
     let around =
         by_line.keys().flat_map(|line| (line - CONTEXT).max(start)..=line.saturating_add(CONTEXT)).chain([start]);

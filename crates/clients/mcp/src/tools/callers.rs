@@ -1,6 +1,6 @@
 //! `callers_and_callees`: the lines and callers of one function, and the functions that it calls.
 
-use flamelake_analysis::report::{AggregatedProfileReport, LineRow};
+use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -106,7 +106,7 @@ fn write_lines(page: &mut Page, report: &AggregatedProfileReport) {
     if report.lines.iter().all(|row| row.place.line == 0) {
         return;
     }
-    let row = |LineRow { place, own, total, inlined, .. }: &LineRow| {
+    let row = |SourceLineCost { place, own, total, inlined, .. }: &SourceLineCost| {
         let calls: Vec<String> = inlined
             .iter()
             .map(|(name, amount)| format!("; inlined {} {}", quote(name), escape(&amount.text)))

@@ -1,7 +1,7 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
 use flamelake_analysis::compare::{
-    Comparison, CostChangeAtEqualWork, FunctionCostChange, ProfileComparisonOptions, UntestedFunction,
+    Comparison, CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest, ProfileComparisonOptions,
 };
 use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_config::parse_duration;
@@ -116,7 +116,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     // safe, including the units, which also come from profiles.
     let summary = escape(&found.summarise(quote));
     page.line(&summary);
-    let per = if found.per_profile { " per profile" } else { found.amount_scope_suffix() };
+    let per = if found.per_profile { " per profile" } else { found.per_profile_or_pod_suffix() };
     for (title, name, profiles, side) in
         [("Before", "before", before, &found.baseline), ("After", "after", after, &found.candidate)]
     {
@@ -149,7 +149,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
 /// Adds the functions that have too few profiles for a statistical test to the answer. Those with a large cost difference are listed, but
 /// only if no significant change was found. All others are only counted.
 fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocations) {
-    let large: Vec<&UntestedFunction> =
+    let large: Vec<&FunctionWithoutSignificanceTest> =
         found.unjudged.iter().filter(|one| one.same_work.change.abs() >= UNJUDGED_MIN).collect();
     let mut listed = 0;
     if let Some(first) = large.first().filter(|_| found.changed.is_empty()) {
@@ -172,7 +172,7 @@ fn change_row(change: &FunctionCostChange, locations: &SourceLocations) -> Row {
     row
 }
 
-fn untested_row(one: &UntestedFunction, locations: &SourceLocations) -> Row {
+fn untested_row(one: &FunctionWithoutSignificanceTest, locations: &SourceLocations) -> Row {
     row(&one.function, [one.baseline, one.candidate], &one.same_work, "", locations)
 }
 

@@ -4,8 +4,8 @@
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
-    ExemplarCandidate, PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries,
-    QueryStats, TimeSpan,
+    ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
+    UnmergedTimeSeriesPoint,
 };
 use flamelake_model::top_k::{HeaviestNodesRequest, PrunedTreeSet};
 use flamelake_model::tree::Tree;
@@ -184,13 +184,13 @@ impl TryFrom<v1::TimeSeries> for PartialTimeSeries {
     fn try_from(series: v1::TimeSeries) -> Result<Self, StatusError> {
         Ok(Self {
             group: series.group.into_iter().map(|value| value.value).collect(),
-            points: series.points.into_iter().map(PartialPoint::try_from).collect::<Result<_, _>>()?,
+            points: series.points.into_iter().map(UnmergedTimeSeriesPoint::try_from).collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<PartialPoint> for v1::Point {
-    fn from(point: PartialPoint) -> Self {
+impl From<UnmergedTimeSeriesPoint> for v1::Point {
+    fn from(point: UnmergedTimeSeriesPoint) -> Self {
         let exemplar = |exemplar: ExemplarCandidate| v1::Exemplar {
             timestamp_ms: exemplar.timestamp.0,
             profile_id: exemplar.profile_id.0.to_vec().into(),
@@ -207,7 +207,7 @@ impl From<PartialPoint> for v1::Point {
     }
 }
 
-impl TryFrom<v1::Point> for PartialPoint {
+impl TryFrom<v1::Point> for UnmergedTimeSeriesPoint {
     type Error = StatusError;
 
     fn try_from(point: v1::Point) -> Result<Self, StatusError> {

@@ -3,8 +3,8 @@
 //! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
 use flamelake_model::function_series::{
-    AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector,
-    FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
+    AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
+    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::{StatusError, TimestampMs};
@@ -130,7 +130,7 @@ impl TryFrom<v1::FunctionPoints> for AllFunctionsTotalSeries {
 
     fn try_from(columns: v1::FunctionPoints) -> Result<Self, StatusError> {
         let times = timestamps(&columns)?;
-        let point = |(timestamp, value)| AllFunctionsTotalPoint { timestamp, value };
+        let point = |(timestamp, value)| TotalOfAllFunctionsAtTime { timestamp, value };
         let points = times.into_iter().zip(columns.totals).map(point).collect();
         Ok(Self { group: group(columns.group), points })
     }

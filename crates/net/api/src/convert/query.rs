@@ -126,7 +126,7 @@ fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError
         stacks.granularity = FrameGranularity::Position;
     }
     for v1::Label { name, value } in filtered.corrections {
-        stacks.corrections.insert(name, StackFilter::parse_code_origin_overrides(&value)?);
+        stacks.corrections.insert(name, StackFilter::from_own_or_library_rules(&value)?);
     }
     let mut query = PartialQuery::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
     query.sample_filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
@@ -157,7 +157,8 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                     keep_locations: pgo.keep_locations,
                     aggregate_callees: pgo.aggregate_callees,
                 });
-                let shown = shown.map(flamelake_model::top_k::LocalTopKTree::try_from).transpose()?.map(Into::into);
+                let shown =
+                    shown.map(flamelake_model::top_k::CallTreeOfHeaviestNodes::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
             Kind::TimeSeries(series) => {

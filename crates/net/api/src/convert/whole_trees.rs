@@ -6,42 +6,45 @@
 use std::sync::Arc;
 
 use flamelake_model::top_k::{
-    CachedCallTries, CallTreeSet, CallTrie, CompleteTreeConditions, HeaviestNodesRequest, PartialCallTree, TrieId,
+    CallTreeSet, CallTrie, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees, HeaviestNodesRequest,
+    PartialCallTree, TrieId,
 };
-use flamelake_model::{ExactDivisor, StatusError, common_divisor};
+use flamelake_model::{FastDivisorForMultiples, StatusError, common_divisor};
 
 use super::bytes16;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::trie_values::Trie;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&CompleteTreeConditions> for partial_query::WholeTrees {
-    fn from(whole: &CompleteTreeConditions) -> Self {
+impl From<&ConditionsForSendingUnprunedTrees> for partial_query::WholeTrees {
+    fn from(whole: &ConditionsForSendingUnprunedTrees) -> Self {
         Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.ids().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for CompleteTreeConditions {
+impl From<partial_query::WholeTrees> for ConditionsForSendingUnprunedTrees {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known = CachedCallTries::from_ids(whole.known_tries.as_chunks().0.iter().copied().map(TrieId));
+        let known = CallTriesKnownToQuerier::from_ids_without_tries(
+            whole.known_tries.as_chunks().0.iter().copied().map(TrieId),
+        );
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
 
 /// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
 /// cached a trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[PartialCallTree], known: &CachedCallTries) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[PartialCallTree], known: &CallTriesKnownToQuerier) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &PartialCallTree, known: &CachedCallTries) -> v1::TrieValues {
+fn encode_tree(tree: &PartialCallTree, known: &CallTriesKnownToQuerier) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
     };
     // Make the numbers small, because small varints are shorter. Values are divided by their common divisor, and each node ID is sent as
     // the difference from the previous ID.
-    let unit = ExactDivisor::new(common_divisor(tree.self_values()));
+    let unit = FastDivisorForMultiples::new(common_divisor(tree.self_values()));
     let values = Vec::from_iter(tree.self_values().map(|value| unit.divide(value)));
     let mut node_distances = Vec::with_capacity(values.len());
     let mut previous = 0;
@@ -65,7 +68,7 @@ pub(super) fn decode_trees(
     Ok(trees)
 }
 
-fn decode_tree(sent: v1::TrieValues, known: &Arc<CachedCallTries>) -> Result<PartialCallTree, StatusError> {
+fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Result<PartialCallTree, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
@@ -84,7 +87,7 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<CachedCallTries>) -> Result<Par
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
     let tree = PartialCallTree::from_sorted_values(trie, &nodes, &values);
-    Ok(if is_known { tree.with_cache_entry(Arc::<CachedCallTries>::clone(known)) } else { tree })
+    Ok(if is_known { tree.with_trie_owned_by_cache(Arc::<CallTriesKnownToQuerier>::clone(known)) } else { tree })
 }
 
 /// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below

@@ -20,13 +20,13 @@ pub struct AppendRequest {
     /// The tenant that owns all profiles of this request.
     pub tenant: TenantId,
     /// The profiles to store. The response has one outcome for each, in the same order.
-    pub frames: Vec<AppendFrame>,
+    pub frames: Vec<ProfileToAppend>,
 }
 
 /// One normalised profile of one service in an [`AppendRequest`]. If the ingester runs in another process, only the field `encoded` is
 /// sent.
 #[derive(Clone, Debug)]
-pub struct AppendFrame {
+pub struct ProfileToAppend {
     /// The output of [`ProfileFrame::encode`].
     pub encoded: Bytes,
     /// Decides which ingester gets this profile if its service is spread over several ingesters.
@@ -38,7 +38,8 @@ pub struct AppendFrame {
 impl AppendRequest {
     /// Creates a request from encoded profiles. All get the shard key 0, so they are not spread over several ingesters.
     pub fn new(tenant: TenantId, frames: Vec<Bytes>) -> Self {
-        let frames = frames.into_iter().map(|encoded| AppendFrame { encoded, shard_key: 0, decoded: None }).collect();
+        let frames =
+            frames.into_iter().map(|encoded| ProfileToAppend { encoded, shard_key: 0, decoded: None }).collect();
         Self { tenant, frames }
     }
 }
@@ -182,7 +183,7 @@ pub trait IngestersForQueries: Send + Sync {
 /// Finds the ingesters that take part in deleting profiles. Each must write its in-memory rows into blocks and then delete the parts of its
 /// write-ahead log that those blocks cover.
 #[async_trait]
-pub trait IngestersForDeletes: Send + Sync {
+pub trait IngesterDiscoveryForDeletes: Send + Sync {
     /// Refreshes the list of ingesters, so that it includes every ingester that has acknowledged a push so far. This works even while etcd,
     /// which stores the member list, is unavailable. If an ingester does not respond, the error holds its name and the cause.
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
@@ -194,10 +195,10 @@ pub trait IngestersForDeletes: Send + Sync {
 
 /// The only ingester of a server that runs without a ring.
 #[derive(Debug)]
-pub struct StandaloneIngester<T: ?Sized>(pub ClusterMemberHandle<T>);
+pub struct SoleIngester<T: ?Sized>(pub ClusterMemberHandle<T>);
 
 #[async_trait]
-impl IngestersForQueries for StandaloneIngester<dyn IngesterQueryApi> {
+impl IngestersForQueries for SoleIngester<dyn IngesterQueryApi> {
     fn all(&self) -> IngesterMembershipSnapshot {
         IngesterMembershipSnapshot { epoch: 0, members: vec![self.0.clone()], marking: BTreeSet::new() }
     }
@@ -207,7 +208,7 @@ impl IngestersForQueries for StandaloneIngester<dyn IngesterQueryApi> {
     }
 }
 
-impl IngestersForDeletes for StandaloneIngester<dyn IngesterAdminApi> {
+impl IngesterDiscoveryForDeletes for SoleIngester<dyn IngesterAdminApi> {
     fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>> {
         vec![self.0.clone()]
     }

@@ -39,7 +39,7 @@ impl dyn Broadcaster {
         topic: BroadcastTopic,
         request: &impl Serialize,
     ) -> Vec<(String, Result<A, StatusError>)> {
-        let answers = self.ask_in_json(topic, encode_broadcast_json(request)).await;
+        let answers = self.ask_in_json(topic, encode_cluster_message_as_json(request)).await;
         answers
             .into_iter()
             .map(|(member, answer)| (member, answer.and_then(|json| decode_broadcast_json(&json))))
@@ -48,7 +48,7 @@ impl dyn Broadcaster {
 }
 
 /// Encodes a broadcast request, or a response to one, as JSON.
-pub fn encode_broadcast_json(value: &impl Serialize) -> Vec<u8> {
+pub fn encode_cluster_message_as_json(value: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(value).expect("strings, numbers and lists always serialise")
 }
 

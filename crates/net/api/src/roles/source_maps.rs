@@ -2,13 +2,13 @@
 
 use async_trait::async_trait;
 use flamelake_model::TenantId;
-use flamelake_model::source_map::ScriptFrame;
+use flamelake_model::source_map::JavaScriptStackFrame;
 
 /// The result of looking up the stack frames of one profile in source maps.
 #[derive(Clone, Debug, Default)]
 pub struct SourceMapLookup {
     /// The original source position of each frame, or `None` if no map covers the frame. Empty if the maps could not be read.
-    pub frames: Vec<Option<ScriptFrame>>,
+    pub frames: Vec<Option<JavaScriptStackFrame>>,
     /// An explanation for the user if a source map of one of the scripts could not be applied.
     pub problem: Option<String>,
 }
@@ -23,6 +23,6 @@ pub trait SourceMaps: std::fmt::Debug + Send + Sync {
         tenant: &TenantId,
         service: &str,
         version: &str,
-        frames: &[ScriptFrame],
+        frames: &[JavaScriptStackFrame],
     ) -> SourceMapLookup;
 }

@@ -10,21 +10,22 @@ use flamelake_model::coverage::{
 };
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
-    AllFunctionsTotalPoint, AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector,
-    FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
+    AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
+    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{
-    ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialPoint, PartialQuery, PartialResult, PartialResultWithStats,
+    ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialQuery, PartialResult, PartialResultWithStats,
     PartialTimeSeries, ProfileSelectionCriteria, QueryStats, SampleFilter, TimeSeriesQuery, TimeSpan,
+    UnmergedTimeSeriesPoint,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::{
-    CachedCallTries, CallTreeSet, CompleteTreeConditions, HeaviestNodesRequest, LocalTopKNode, LocalTopKTree,
-    PartialCallTree, TrieId,
+    CallTreeOfHeaviestNodes, CallTreeSet, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees,
+    HeaviestNodesRequest, HeavyCallTreeNode, PartialCallTree, TrieId,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -84,16 +85,16 @@ fn functions(functions: FunctionSelector) -> PartialQuery {
     })
 }
 
-fn local_top_k() -> LocalTopKTree {
-    let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
+fn local_top_k() -> CallTreeOfHeaviestNodes {
+    let node = |parent, name, value, rest| HeavyCallTreeNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    LocalTopKTree::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    CallTreeOfHeaviestNodes::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> CompleteTreeConditions {
-    CompleteTreeConditions {
+fn whole_trees() -> ConditionsForSendingUnprunedTrees {
+    ConditionsForSendingUnprunedTrees {
         bytes_max: 1 << 20,
-        known: CachedCallTries::from_ids([TrieId([1; 16]), TrieId([2; 16])]).into(),
+        known: CallTriesKnownToQuerier::from_ids_without_tries([TrieId([1; 16]), TrieId([2; 16])]).into(),
     }
 }
 
@@ -191,7 +192,7 @@ fn results() -> Vec<PartialResult> {
     let labels = Labels::from_pairs([("a", "1"), ("b", "2")]);
     let mut tree = Tree::default();
     tree.add(["main", "work"], -3);
-    let point = PartialPoint {
+    let point = UnmergedTimeSeriesPoint {
         timestamp: TimestampMs(1),
         sum: -4,
         profiles: 2,
@@ -243,7 +244,7 @@ fn function_series() -> FunctionSeriesResult {
     let point = |(at, self_value, total)| FunctionPoint { timestamp: TimestampMs(at), self_value, total };
     let group = vec![None, Some("p".to_owned())];
     let points = [(i64::MIN, 1, i64::MIN), (-1, 0, 3), (i64::MAX, 2, 2)].map(point).to_vec();
-    let total = |point: &FunctionPoint| AllFunctionsTotalPoint { timestamp: point.timestamp, value: point.total };
+    let total = |point: &FunctionPoint| TotalOfAllFunctionsAtTime { timestamp: point.timestamp, value: point.total };
     FunctionSeriesResult {
         totals: vec![AllFunctionsTotalSeries { group: group.clone(), points: points.iter().map(total).collect() }],
         functions: vec![FunctionTimeSeries { group, function: "main".to_owned(), points }],
@@ -333,9 +334,9 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
     let source = PartialCallTree::from(&tree);
-    let asking = |known: CachedCallTries| {
+    let asking = |known: CallTriesKnownToQuerier| {
         let demand = HeaviestNodesRequest {
-            whole: Some(CompleteTreeConditions { known: known.into(), ..whole_trees() }),
+            whole: Some(ConditionsForSendingUnprunedTrees { known: known.into(), ..whole_trees() }),
             ..HeaviestNodesRequest::for_first_round(50)
         };
         PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
@@ -351,9 +352,9 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
         assembler.add_chunk(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| answer.result.into_tree_set().unwrap()))
     };
-    let first = asking(CachedCallTries::default());
+    let first = asking(CallTriesKnownToQuerier::default());
     let (whole_bytes, trees) = send(&first, &first);
-    let second = asking(CachedCallTries::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
+    let second = asking(CallTriesKnownToQuerier::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
     assert_eq!([trees, again].map(|trees| trees.unwrap().into_tree()), [tree.clone(), tree]);

@@ -17,12 +17,12 @@ const LISTED_MAX: i64 = 10_000;
 
 /// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
-pub struct EtcdNameClaimRegistry {
+pub struct EtcdFirstWriterWinsRegistry {
     store: EtcdMemberStore,
     root: String,
 }
 
-impl EtcdNameClaimRegistry {
+impl EtcdFirstWriterWinsRegistry {
     /// Creates a registry in the etcd that the ring uses, without connecting yet. If the configuration is invalid, the error states which
     /// key is wrong.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {

@@ -1,6 +1,6 @@
 //! Sets the fence of a delete: the position in each write-ahead log up to which the delete applies.
 
-use flamelake_catalog::delete_objects::DeleteCutoff;
+use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
 use flamelake_model::TenantId;
 use futures::future::join_all;
 
@@ -11,7 +11,11 @@ use crate::error::DeleteError;
 impl Compactor {
     /// Returns the delete's fence (the log positions up to which it applies). If the fence is not stored yet, makes every ingester flush
     /// and then stores it.
-    pub(super) async fn fence(&self, tenant: &TenantId, folder: &DeleteFolder) -> Result<DeleteCutoff, DeleteError> {
+    pub(super) async fn fence(
+        &self,
+        tenant: &TenantId,
+        folder: &DeleteFolder,
+    ) -> Result<LogPositionsAtDeleteStart, DeleteError> {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }
@@ -25,6 +29,8 @@ impl Compactor {
         // First add any stored blocks that the catalog lacks. The delete request applies to the log positions that the catalog records now,
         // so it would otherwise miss the rows of those blocks.
         let (_, state) = self.deps.catalog.rebuild_from_stored_blocks(tenant).await?;
-        folder.put_or_get(&DeleteCutoff::new(self.now_ms(), state.version, state.last_flushed_segments())).await
+        folder
+            .put_or_get(&LogPositionsAtDeleteStart::new(self.now_ms(), state.version, state.last_flushed_segments()))
+            .await
     }
 }

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
-    self, BlockEmptiedByDelete, DELETE_FORMAT_VERSION, DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, DeleteUndoRecord,
-    EMPTIED_BLOCK_RECORD_PREFIX, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, decode_delete_record,
+    self, BlockEmptiedByDelete, DELETE_FORMAT_VERSION, DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord,
+    EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
+    decode_delete_record,
 };
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
@@ -57,8 +58,8 @@ impl DeleteObject for StoredDeleteRequest {
     const NAME: &'static str = delete_objects::DELETE_REQUEST_FILE_NAME;
 }
 
-impl DeleteObject for DeleteCutoff {
-    const NAME: &'static str = delete_objects::DELETE_CUTOFF_FILE_NAME;
+impl DeleteObject for LogPositionsAtDeleteStart {
+    const NAME: &'static str = delete_objects::DELETE_LOG_POSITIONS_FILE_NAME;
 }
 
 impl DeleteObject for Rewritten {
@@ -103,7 +104,7 @@ impl Rewritten {
 
     /// Returns the blocks in the catalog that may still contain rows that the delete request should have removed. This happens if a catalog
     /// repair or a restored backup has brought an old block back. Blocks that were merged from such a block are included.
-    pub(super) fn suspects(&self, fence: &DeleteCutoff, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
+    pub(super) fn suspects(&self, fence: &LogPositionsAtDeleteStart, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
         state
@@ -173,7 +174,7 @@ impl DeleteFolder {
         Ok(Some((request, predicate)))
     }
 
-    pub(super) async fn fence(&self) -> Result<Option<DeleteCutoff>, DeleteError> {
+    pub(super) async fn fence(&self) -> Result<Option<LogPositionsAtDeleteStart>, DeleteError> {
         self.get().await
     }
 

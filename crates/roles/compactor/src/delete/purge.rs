@@ -44,7 +44,7 @@ impl Compactor {
         }
         let removed = folder.removed().await?;
         let reason = rewritten.remaining.as_ref().map(|remaining| remaining.reason.as_str());
-        let kept: Vec<&str> = reason.into_iter().chain(self.deps.bucket.soft_delete_notice()).collect();
+        let kept: Vec<&str> = reason.into_iter().chain(self.deps.bucket.warning_if_deletes_are_recoverable()).collect();
         let kept = (!kept.is_empty()).then(|| kept.join(" "));
         let receipt = DeletionReceipt { kept, ..rewritten.to_receipt(request, self.now_ms(), &removed) };
         let receipt = folder.put_or_get(&receipt).await?;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
-use flamelake_catalog::delete_objects::DeleteCutoff;
+use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
 use flamelake_catalog::{CatalogState, DeletePredicate, ServiceNamesInSelector};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::sample_ids::SampleIdMatcher;
@@ -44,7 +44,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        fence: &DeleteCutoff,
+        fence: &LogPositionsAtDeleteStart,
         predicate: &DeletePredicate,
     ) -> Result<Option<DataRemainingAfterDeletion>, MergeError> {
         let mut kept = KeptSums::default();
@@ -93,9 +93,7 @@ impl Compactor {
             for &part in run {
                 let entries = reader.read_partition_series(part).await?;
                 let lost = Vec::from_iter(
-                    entries
-                        .iter()
-                        .map(|entry| predicate.possibly_dropped_selector_labels(reader.meta(), &entry.labels)),
+                    entries.iter().map(|entry| predicate.labels_missing_to_decide_match(reader.meta(), &entry.labels)),
                 );
                 let series = Vec::from_iter((0..entries.len() as u32).filter(|at| lost[*at as usize].is_some()));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
@@ -158,7 +156,7 @@ impl KeptSums {
                 .filter(|pattern| pattern.len() <= SERVICE_BYTES_MAX)
                 .and_then(|pattern| Matcher::new(label_name::SERVICE_NAME, MatchOp::Matches, &pattern).ok()),
         };
-        let only_sums = Matcher::new(label_name::HOURLY_SUM_WEIGHT, MatchOp::NotEqual, "").ok();
+        let only_sums = Matcher::new(label_name::LABEL_MARKING_HOURLY_SUMS, MatchOp::NotEqual, "").ok();
         let added = Selector::from_matchers(services.into_iter().chain(only_sums).collect());
         let selector = Selector::from_matchers(known.cloned().collect()).and(added).to_string();
         Some(HourlySumsDeleteRequest { selector, start, end: last + HOUR_MS - 1 })

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::delete_objects::DeleteCutoff;
+use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
 use flamelake_catalog::{CatalogCommitOutcome, CatalogState, DeletePredicate, RemovalReason};
 use flamelake_model::TenantId;
 use tracing::info;
@@ -26,7 +26,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         folder: &DeleteFolder,
-        fence: &DeleteCutoff,
+        fence: &LogPositionsAtDeleteStart,
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
         let list_below_fence = |state: &CatalogState| {
@@ -129,7 +129,7 @@ impl Compactor {
             tenant,
             source,
             result: self.deps.catalog.next_replacement_block_id(state, &[source.ulid]),
-            is_format_2: state.is_format_2_or_later(),
+            is_format_2: state.supports_sharded_blocks(),
             rows_bytes_max: self.config.rows_bytes_max(),
         };
         rewrite.remove_matches(folder, predicate).await

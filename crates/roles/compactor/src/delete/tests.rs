@@ -1,7 +1,7 @@
 //! Tests of parsing delete requests, the predicate, the fence and the stored objects.
 
-use flamelake_block::meta::{LogRange, add_checksum_to_json};
-use flamelake_catalog::delete_objects::{DeleteCutoff, decode_delete_record};
+use flamelake_block::meta::{WriteAheadLogRange, add_checksum_to_json};
+use flamelake_catalog::delete_objects::{LogPositionsAtDeleteStart, decode_delete_record};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
 use flamelake_testkit::fuzz;
 use flamelake_wire::deletes::DeletionReceipt;
@@ -48,8 +48,8 @@ fn a_delete_matches_rows_by_labels_and_type() {
 
 #[test]
 fn a_fence_separates_older_from_newer_blocks() {
-    let fence = DeleteCutoff::new(0, 1, [("a/1".to_owned(), 10)].into());
-    let range = |log: &str, from, to| LogRange::new(log, from, to);
+    let fence = LogPositionsAtDeleteStart::new(0, 1, [("a/1".to_owned(), 10)].into());
+    let range = |log: &str, from, to| WriteAheadLogRange::new(log, from, to);
     assert!(fence.has_any_rows_before_cutoff(&[range("a/1", 5, 10)]));
     assert!(!fence.has_any_rows_before_cutoff(&[range("a/1", 10, 12)]));
     assert!(!fence.has_any_rows_before_cutoff(&[range("b/1", 0, 12)]));
@@ -61,15 +61,16 @@ fn a_fence_separates_older_from_newer_blocks() {
 fn fuzz_objects_of_deletes() {
     let stored = add_checksum_to_json(br#"{"format":1,"at_ms":5,"version":3,"logs":{"a/1":7},"waiting":[]}"#);
     assert!(
-        decode_delete_record::<DeleteCutoff>(&stored).is_ok() && decode_delete_record::<Rewritten>(&stored).is_ok()
+        decode_delete_record::<LogPositionsAtDeleteStart>(&stored).is_ok()
+            && decode_delete_record::<Rewritten>(&stored).is_ok()
     );
     let body = br#"{"selector": "{a=\"b\"}", "start": 5, "end": 7}"#.to_vec();
     fuzz::fuzz_with_mutations("objects_of_deletes", &[stored, body], |bytes| {
         // Decode the raw bytes, and then the same bytes with a valid checksum.
-        let _ = decode_delete_record::<DeleteCutoff>(bytes);
+        let _ = decode_delete_record::<LogPositionsAtDeleteStart>(bytes);
         let bytes = &add_checksum_to_json(bytes)[..];
         let _ = (
-            decode_delete_record::<DeleteCutoff>(bytes),
+            decode_delete_record::<LogPositionsAtDeleteStart>(bytes),
             decode_delete_record::<Rewritten>(bytes),
             decode_delete_record::<DeletionReceipt>(bytes),
         );

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, LogRange, TimePeriod, Ulid};
+use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, TimePeriod, Ulid, WriteAheadLogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::shard::Shard;
@@ -59,7 +59,7 @@ impl ResultBlocks {
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
-            let writer = if is_version_2 { writer.with_long_range_sums() } else { writer };
+            let writer = if is_version_2 { writer.with_multi_hour_sample_sums() } else { writer };
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }
@@ -138,7 +138,7 @@ impl ResultBlocks {
                     identity.log_ranges.extend(ranges);
                 }
             }
-            identity.log_ranges = LogRange::merge_adjacent_or_overlapping(identity.log_ranges);
+            identity.log_ranges = WriteAheadLogRange::merge_adjacent_or_overlapping(identity.log_ranges);
             let shard = self.is_version_2.then_some(ShardMetadata {
                 shard,
                 is_split: periods.len() > 1,
@@ -175,7 +175,7 @@ impl ResultBlocks {
 ///
 /// If all rows of `source` fall into one period, the block of that period inherits all ranges, and the other blocks get `None`. This keeps
 /// the lists in `block.json` short.
-fn claimed_ranges(source: &BlockMeta, own: TimePeriod, periods: &[TimePeriod]) -> Option<Vec<LogRange>> {
+fn claimed_ranges(source: &BlockMeta, own: TimePeriod, periods: &[TimePeriod]) -> Option<Vec<WriteAheadLogRange>> {
     let has_all_rows =
         |period: &&TimePeriod| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
     match periods.iter().find(has_all_rows) {

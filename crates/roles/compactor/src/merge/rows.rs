@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use flamelake_block::meta::TimePeriod;
-use flamelake_block::partition::all_stacks_marked_unused;
+use flamelake_block::partition::initial_used_flags_per_stack;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
 use flamelake_model::{ProfileId, TimestampNs, hourly};
 use flamelake_symbols::SymbolSource;
 
@@ -36,7 +36,7 @@ pub(super) struct UsedStacks {
 /// Accumulates the rows of one merged series.
 #[derive(Debug)]
 struct SeriesBuilder<'a> {
-    rows: SeriesRows,
+    rows: RowsOfOneSeries,
     /// The index of the source block that is being read.
     source: usize,
     /// The ids of the profiles from the source blocks that were already read.
@@ -68,7 +68,7 @@ impl<'a> RowsMerger<'a> {
         slice: &Slice,
         period: TimePeriod,
         counts: &mut MergeCounts,
-    ) -> Result<Vec<SeriesRows>, MergeError> {
+    ) -> Result<Vec<RowsOfOneSeries>, MergeError> {
         let mut builders: Vec<SeriesBuilder<'_>> =
             slice.series.iter().map(|one| SeriesBuilder::new(one, &slice.repeated, self.bytes_max)).collect();
         for (at, input) in self.inputs.iter().enumerate() {
@@ -92,7 +92,7 @@ impl<'a> RowsMerger<'a> {
     ) -> Result<UsedStacks, MergeError> {
         let series = Vec::from_iter(slices.iter().flat_map(|slice| &slice.series));
         let keeps_all = series.iter().all(|one| matches!(one.filter, RowFilter::All));
-        let mut used = UsedStacks { stacks: all_stacks_marked_unused(symbols), samples: 0 };
+        let mut used = UsedStacks { stacks: initial_used_flags_per_stack(symbols), samples: 0 };
         for (at, input) in self.inputs.iter().enumerate() {
             let reader = &self.readers[input.source];
             let wanted = find_in_input(series.iter().copied(), at);
@@ -170,7 +170,7 @@ impl<'a> SeriesBuilder<'a> {
             stacks.reserve(series.samples as usize);
             values.reserve(series.samples as usize);
         }
-        let rows = SeriesRows { labels: series.labels.clone(), stacks, values, ..SeriesRows::default() };
+        let rows = RowsOfOneSeries { labels: series.labels.clone(), stacks, values, ..RowsOfOneSeries::default() };
         Self { rows, source: 0, seen: HashSet::new(), repeated, filter: series.filter.clone(), is_too_large: false }
     }
 
@@ -214,7 +214,7 @@ impl<'a> SeriesBuilder<'a> {
 }
 
 /// Appends consecutive profiles of a batch. Returns `None` if the sample offsets would overflow 32 bits.
-fn copy(rows: &mut SeriesRows, batch: &SampleBatch<'_>, run: &[ProfileRow], stacks: Option<&[u32]>) -> Option<()> {
+fn copy(rows: &mut RowsOfOneSeries, batch: &SampleBatch<'_>, run: &[ProfileRow], stacks: Option<&[u32]>) -> Option<()> {
     let first = run.first()?;
     let last = run.last()?;
     let range = first.samples_start as usize..last.samples_end as usize;

@@ -135,7 +135,7 @@ impl Window<'_> {
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
             // Spread the tasks: consecutive time windows, and consecutive shards, go to different compactors.
-            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.prefix_value() as usize);
+            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.prefix_of_service_hash() as usize);
             let task = |blocks, split_bits, lane| MergeTask {
                 split_bits,
                 lane,

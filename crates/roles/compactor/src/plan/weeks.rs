@@ -56,7 +56,7 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &MergePlanLimits, now_n
             };
             let job = BlocksToMerge { level: LEVEL, blocks: own.iter().map(|block| block.ulid).collect() };
             tasks.extend(is_due.then(|| MergeTask {
-                lane: week.unsigned_abs() as usize + shard.prefix_value() as usize,
+                lane: week.unsigned_abs() as usize + shard.prefix_of_service_hash() as usize,
                 ..job.into()
             }));
         }

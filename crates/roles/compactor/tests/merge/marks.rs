@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flamelake_block::meta::{BlockMeta, LogRange, add_checksum_to_json};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange, add_checksum_to_json};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Ulid, delete_objects};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::seeded_rng;
@@ -17,7 +17,7 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     let catalog =
         CatalogStore::new(world.bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
     let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_unflushed_log_marker(log));
-    catalog.commit(&world.tenant, Commit::for_unflushed_log_markers(&marks, &[])).await.unwrap();
+    catalog.commit(&world.tenant, Commit::for_markers_of_unflushed_rows(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
     world.compactor.clean_up_all_tenants().await;
     assert_eq!(world.state().await.ingesters_with_unflushed_rows(), Some(["forgotten", "one"].into()));
@@ -91,7 +91,7 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
     let folder = delete_objects::delete_requests_folder(&world.tenant);
     let id = Ulid::from_parts(1000, 1);
-    let block = BlockMeta { log_ranges: vec![LogRange::new("gone/A", 0, 5)].into(), ..BlockMeta::default() };
+    let block = BlockMeta { log_ranges: vec![WriteAheadLogRange::new("gone/A", 0, 5)].into(), ..BlockMeta::default() };
     let record =
         add_checksum_to_json(&serde_json::to_vec(&delete_objects::BlockEmptiedByDelete::new(&block, id)).unwrap());
     world

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
 use flamelake_compactor::{
-    BlocksToMerge, Compactor, CompactorConfig, CompactorPosition, DeleteRequest, MergeTask, OwnsAllTenants,
+    BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask, OwnsAllTenants,
     TenantOwnership,
 };
 use flamelake_config::Limits;
@@ -128,8 +128,8 @@ impl TenantOwnership for OneOfThree {
         self.0 == 0
     }
 
-    fn seat(&self) -> Option<CompactorPosition> {
-        Some(CompactorPosition { index: self.0, count: 3 })
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
+        Some(CompactorIndexAndCount { index: self.0, count: 3 })
     }
 }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, StandaloneIngester};
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SoleIngester};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
@@ -18,7 +18,7 @@ use flamelake_model::query::{
     ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult,
     ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -160,7 +160,7 @@ impl World {
             bucket: bucket.clone(),
             catalog: Arc::clone(&catalog),
             ownership: Arc::new(OwnsAllTenants),
-            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
+            ingesters: Arc::new(SoleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
                 name: "one".to_owned(),
                 api: Arc::clone(&ingester) as _,
             })),
@@ -186,7 +186,7 @@ impl World {
     pub(crate) fn compactor_with_cluster_format(&self, format: &Arc<AtomicU32>) -> Compactor {
         let format = Arc::clone(format);
         let catalog = catalog(&self.bucket, &self.clock)
-            .with_cluster_format_callbacks(move || Some(format.load(Ordering::Relaxed)), drop);
+            .with_callbacks_for_format_upgrades(move || Some(format.load(Ordering::Relaxed)), drop);
         self.compactor_on(
             catalog,
             CompactorConfig::default(),
@@ -217,7 +217,7 @@ impl World {
             bucket: self.bucket.clone(),
             catalog: Arc::new(catalog),
             ownership,
-            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ingester)),
+            ingesters: Arc::new(SoleIngester::<dyn IngesterAdminApi>(ingester)),
             limits,
             clock: Arc::new(self.clock.clone()),
             registry: Registry::new(),
@@ -271,7 +271,7 @@ impl World {
             ulid: self.catalog.next_block_id(&*self.state().await),
             tenant: self.tenant.clone(),
             level,
-            log_ranges: vec![LogRange::new("one/01ARZ3NDEKTSV4RRFFQ69G5FAV", from, from + 10)],
+            log_ranges: vec![WriteAheadLogRange::new("one/01ARZ3NDEKTSV4RRFFQ69G5FAV", from, from + 10)],
             sources: Vec::new(),
         };
         let block = write_block(identity, rows.iter().map(partition)).unwrap();
@@ -292,7 +292,7 @@ impl World {
         let catalog = catalog(&self.bucket, &self.clock);
         catalog.load(&self.tenant).await.unwrap();
         let meta = self.upload(&rows, level, self.logged.fetch_add(10, Ordering::Relaxed)).await;
-        let LogRange { log, from, to, .. } = meta.log_ranges[0].clone();
+        let WriteAheadLogRange { log, from, to, .. } = meta.log_ranges[0].clone();
         let commit =
             Commit { add: vec![Arc::new(meta)], covered: BTreeMap::from([(log, (from, to))]), ..Commit::default() };
         let outcome = catalog.commit(&self.tenant, commit).await.unwrap();
@@ -410,7 +410,7 @@ fn partition(rows: &Rows) -> PartitionRows {
         lines.map(|line| frame.strings.get(frame.functions[line.function as usize].name)).collect::<Vec<_>>().join(";")
     };
     let by_name: BTreeMap<String, u32> = (0..).zip(&ids).map(|(stack, id)| (stack_names(stack), *id)).collect();
-    let mut series: BTreeMap<&Labels, SeriesRows> = BTreeMap::new();
+    let mut series: BTreeMap<&Labels, RowsOfOneSeries> = BTreeMap::new();
     for profile in &rows.profiles {
         let to = series.entry(&profile.labels).or_default();
         to.labels = profile.labels.clone();

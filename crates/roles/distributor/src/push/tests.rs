@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::push::v1::PushRequest;
-use flamelake_api::roles::{AppendFrame, AppendRequest, IngesterAppendApi};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi, ProfileToAppend};
 use flamelake_config::{ConfigValueType, Limits};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
@@ -43,7 +43,7 @@ impl IngesterAppendApi for Ingester {
         if let Some(error) = self.down.lock().clone() {
             return Err(error);
         }
-        let store = |frame: AppendFrame| {
+        let store = |frame: ProfileToAppend| {
             let frame = ProfileFrame::decode(&frame.encoded).expect("a frame that decodes");
             if frame.strings.get(frame.service_name) == "refuse" {
                 return Err(StatusError::resource_exhausted("the head is full"));

@@ -1,6 +1,8 @@
 //! Tests where a frame goes when ingesters refuse it, are unreachable, or their responses are lost.
 
-use flamelake_api::roles::{AppendFrame, AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes};
+use flamelake_api::roles::{
+    AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes, ProfileToAppend,
+};
 use flamelake_config::ByteSize;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use parking_lot::Mutex;
@@ -23,9 +25,9 @@ struct FakeIngester {
 }
 
 impl FakeIngester {
-    fn store(&self, frames: Vec<AppendFrame>) {
+    fn store(&self, frames: Vec<ProfileToAppend>) {
         let mut stored = self.stored.lock();
-        for AppendFrame { encoded: frame, .. } in frames {
+        for ProfileToAppend { encoded: frame, .. } in frames {
             // Like a real ingester, do not store a retried frame again.
             if !stored.contains(&frame) {
                 stored.push(frame);
@@ -162,7 +164,7 @@ async fn a_hot_service_is_spread_by_labels_and_a_series_stays_where_it_is() {
     let tenant = TenantId::parse("t").unwrap();
     let send = async |frames: Vec<Bytes>, shard_keys: Vec<u64>| {
         let frames = frames.into_iter().zip(shard_keys);
-        let frames = frames.map(|(encoded, shard_key)| AppendFrame { encoded, shard_key, decoded: None }).collect();
+        let frames = frames.map(|(encoded, shard_key)| ProfileToAppend { encoded, shard_key, decoded: None }).collect();
         let outcomes = routed.append(AppendRequest { tenant: tenant.clone(), frames }).await.unwrap();
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     };

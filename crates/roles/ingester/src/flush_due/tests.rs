@@ -14,7 +14,7 @@ use super::*;
 use crate::append::append;
 use crate::keep_log::open_and_maintain;
 use crate::metrics::Metrics;
-use crate::{IngesterConfig, IngesterDeps, NoopRegistrar};
+use crate::{IngesterConfig, IngesterDeps, NoopRingRegistrar};
 
 const GIB: u64 = 1 << 30;
 
@@ -42,7 +42,7 @@ impl World {
             logs: open_log_store(&journal, &bucket, SystemClock::shared(), &registry).unwrap(),
             bucket,
             catalog: Arc::new(catalog),
-            registrar: Arc::new(NoopRegistrar),
+            registrar: Arc::new(NoopRingRegistrar),
             symboliser: None,
             clock: clock.to_shared_clock(),
             registry,

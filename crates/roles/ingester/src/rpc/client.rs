@@ -37,7 +37,7 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.lower_complete_tree_limit(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.reduce_max_untruncated_tree_bytes(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
     }
 
@@ -50,7 +50,8 @@ impl RemoteIngester {
             assembler.add_chunk(piece)?;
             charge.resize_to_bytes(assembler.decoded_bytes_estimate()).await;
         }
-        large_answers::run_inline_if_small(assembler.decoded_bytes_estimate(), move || assembler.finish()).await?
+        large_answers::offload_to_thread_if_large(assembler.decoded_bytes_estimate(), move || assembler.finish())
+            .await?
     }
 
     fn error(&self, status: &tonic::Status) -> StatusError {

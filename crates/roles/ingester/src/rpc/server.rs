@@ -61,9 +61,10 @@ impl IngesterService for IngesterRpcHandler {
         let (request, timeout) = peer::accept_peer_request(request)?;
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
-        let chunks =
-            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || encode_answer_as_chunks(answer))
-                .await;
+        let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
+            encode_answer_as_chunks(answer)
+        })
+        .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 
@@ -73,9 +74,10 @@ impl IngesterService for IngesterRpcHandler {
         let (v1::QueryForRequest { ingester, query }, timeout) = peer::accept_peer_request(request)?;
         let request = IngesterQuery::try_from(query.unwrap_or_default()).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
-        let chunks =
-            large_answers::run_inline_if_small(answer.result.memory_bytes(), move || encode_answer_as_chunks(answer))
-                .await;
+        let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
+            encode_answer_as_chunks(answer)
+        })
+        .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
     }
 

@@ -13,7 +13,7 @@ use flamelake_api::roles::{
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
     ExemplarKind, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery,
@@ -67,7 +67,7 @@ impl World {
             bucket: self.bucket.clone(),
             logs: self.logs(&journal).await,
             catalog: Arc::clone(&self.catalog),
-            registrar: Arc::new(NoopRegistrar),
+            registrar: Arc::new(NoopRingRegistrar),
             clock: Arc::clone(&self.clock),
             registry: Registry::new(),
         };

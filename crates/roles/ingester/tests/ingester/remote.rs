@@ -12,7 +12,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{
-    Ingester, IngesterConfig, IngesterDeps, NoopRegistrar, RemoteIngester, ingester_grpc_service,
+    Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar, RemoteIngester, ingester_grpc_service,
 };
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::query::{
@@ -38,7 +38,7 @@ async fn ingester(folder: &tempfile::TempDir) -> Arc<Ingester> {
         bucket: bucket.clone(),
         logs: open_log_store(&journal, &bucket, Arc::clone(&clock), &registry).unwrap(),
         catalog: Arc::new(CatalogStore::new(bucket, Arc::clone(&clock), CatalogConfig::default(), &registry)),
-        registrar: Arc::new(NoopRegistrar),
+        registrar: Arc::new(NoopRingRegistrar),
         clock,
         registry,
     };

@@ -10,7 +10,7 @@ use flamelake_api::roles::{
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
@@ -42,7 +42,7 @@ impl Process {
             bucket: bucket.clone(),
             logs: open_log_store(&journal, bucket, Arc::clone(&clock), &registry).unwrap(),
             catalog: Arc::clone(&catalog),
-            registrar: Arc::new(NoopRegistrar),
+            registrar: Arc::new(NoopRingRegistrar),
             clock,
             registry,
         };

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::compare::{
-    ApplicationFunctions, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileSetCosts,
+    ApplicationFunctions, ComparisonTable, ProcessCost, ProfileSetCosts, TimeSliceOrProcess,
 };
 use flamelake_analysis::joined_report::join_consecutive_reports;
 use flamelake_analysis::reading::{
     AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, ConsecutivePushes, QueryResultCaveat,
 };
-use flamelake_analysis::report::{AggregatedProfileReport, LineRow};
+use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::Selector;
-use flamelake_model::stack_filter::{FrameGranularity, FramePosition, StackFilter};
+use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::top_k::CallTreeSet;
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
@@ -213,15 +213,16 @@ impl<'a> SideReader<'a> {
 
     /// Reads the cost of each source line of `function`. `focus` is the text of an additional stack filter; only the stacks that pass it
     /// count.
-    pub(super) async fn read_lines(&self, function: &str, focus: &str) -> Result<Vec<LineRow>, StatusError> {
+    pub(super) async fn read_lines(&self, function: &str, focus: &str) -> Result<Vec<SourceLineCost>, StatusError> {
         let focus = StackFilter::parse(focus)?;
         let by_position = self.selection.refilter(|filter| {
             let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
             stacks.rules.extend(focus.rules.iter().cloned());
             stacks.granularity = FrameGranularity::Position;
         });
-        let (table, _charge) =
-            by_position.table(&FunctionSelector::Regex(FramePosition::regex_for_function(function)?)).await?;
+        let (table, _charge) = by_position
+            .table(&FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?))
+            .await?;
         let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());
         Ok(lines)
     }
@@ -230,7 +231,7 @@ impl<'a> SideReader<'a> {
     pub(super) async fn read_slices(
         &mut self,
         table: ComparisonTable,
-        row: ComparisonRowScope,
+        row: TimeSliceOrProcess,
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
@@ -249,7 +250,7 @@ impl<'a> SideReader<'a> {
     pub(super) async fn read_processes(
         &mut self,
         table: ComparisonTable,
-        row: ComparisonRowScope,
+        row: TimeSliceOrProcess,
         chosen: BTreeSet<u64>,
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
@@ -271,7 +272,7 @@ impl<'a> SideReader<'a> {
     async fn add_rows(
         &mut self,
         mut table: ComparisonTable,
-        row: ComparisonRowScope,
+        row: TimeSliceOrProcess,
         rows: &[(ResolvedSelection<'_>, i64)],
     ) -> Result<ComparisonTable, StatusError> {
         self.charge.resize_to_bytes(0).await;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForQueries,
-    StandaloneIngester, StoreGatewayQuery,
+    SoleIngester, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{
@@ -160,7 +160,7 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
-        ingesters: Arc::new(StandaloneIngester(ClusterMemberHandle {
+        ingesters: Arc::new(SoleIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::clone(ingesters) as Arc<dyn IngesterQueryApi>,
         })),
@@ -368,7 +368,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-        ingesters: Arc::new(StandaloneIngester(ClusterMemberHandle {
+        ingesters: Arc::new(SoleIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
         })),
@@ -438,7 +438,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-            ingesters: Arc::new(StandaloneIngester(ClusterMemberHandle { name: "one".to_owned(), api: ingester })),
+            ingesters: Arc::new(SoleIngester(ClusterMemberHandle { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StandaloneIngester, StoreGatewayApi, StoreGatewayQuery,
+    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, SoleIngester, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::query::{
-    PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
+    PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
+    UnmergedTimeSeriesPoint,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{TenantId, TimestampNs};
@@ -57,7 +58,13 @@ fn result(query: &PartialQuery) -> PartialResult {
         }
         PartialQuery::TimeSeries(series) => {
             let timestamp = TimestampMs(1_015_000);
-            let point = PartialPoint { timestamp, sum: 7, profiles: 2, exemplars: Vec::new(), annotations: Vec::new() };
+            let point = UnmergedTimeSeriesPoint {
+                timestamp,
+                sum: 7,
+                profiles: 2,
+                exemplars: Vec::new(),
+                annotations: Vec::new(),
+            };
             let group = series.group_by.iter().map(|_| Some("p1".to_owned())).collect();
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
@@ -101,7 +108,7 @@ fn querier() -> Querier {
     };
     Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(StandaloneIngester(ClusterMemberHandle {
+        Arc::new(SoleIngester(ClusterMemberHandle {
             name: "one".to_owned(),
             api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi>,
         })),

@@ -2,10 +2,12 @@
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_change};
-use flamelake_analysis::overview::topic::{REQUEST_HANDLER_STACK_FILTER, ServiceOverviewTopic, measures_lock_waiting};
+use flamelake_analysis::overview::topic::{
+    OWN_CODE_IN_HANDLERS_FILTER, ServiceOverviewTopic, is_lock_wait_measurement,
+};
 use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, MeasurementOverview, ProfileQueryLink};
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::source::{KindProfiles, Measurement};
@@ -106,8 +108,8 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
     for (source, measured) in kinds.iter().filter(|(source, _)| {
         ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
     }) {
-        let is_in_requests = measured.stacks == REQUEST_HANDLER_STACK_FILTER;
-        if !is_in_requests && !measures_lock_waiting(&source.kind.name)
+        let is_in_requests = measured.stacks == OWN_CODE_IN_HANDLERS_FILTER;
+        if !is_in_requests && !is_lock_wait_measurement(&source.kind.name)
             || measured.totals.total().measure != AggregationMethod::Rate
         {
             continue;
@@ -116,7 +118,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
             // Wall-clock time includes CPU time, which must be subtracted. Without a CPU profile, the waiting time is unknown.
             let running = if source.kind.name == "wall" { cost_in(|kind| kind == "cpu", function) } else { Some(0.0) };
             let Some(waiting) = running.map(|running| value - running).filter(|it| *it >= least) else { continue };
-            let is_for_lock = cost_in(measures_lock_waiting, function).is_some_and(|cost| cost >= waiting / 2.0);
+            let is_for_lock = cost_in(is_lock_wait_measurement, function).is_some_and(|cost| cost >= waiting / 2.0);
             let text = format!(
                 "{} wait {}{} in {function}.",
                 if is_in_requests { "Requests" } else { "Threads" },
@@ -148,7 +150,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
 /// Returns a sentence for the overview if the newest version of the service began within the range, and costs clearly more per process than
 /// the previous version.
 pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<InvestigationHint>, StatusError> {
-    let Some(label) = source.find_label(LabelMeaning::list_label_names(&[LabelMeaning::Version])) else {
+    let Some(label) = source.find_label(WellKnownLabelKind::list_label_names(&[WellKnownLabelKind::Version])) else {
         return Ok(None);
     };
     let mut versions = source.read_groups(label).await?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_analysis::kind::MeasurementKind;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing_profile_kinds};
 use flamelake_analysis::overview::topic::{
-    REQUEST_HANDLER_STACK_FILTER, ServiceOverviewTopic, includes_idle_thread_time, list_overview_measurement_kinds,
+    OWN_CODE_IN_HANDLERS_FILTER, ServiceOverviewTopic, includes_idle_thread_time, list_overview_measurement_kinds,
     measurement_display_name,
 };
 use flamelake_analysis::overview::{FunctionWithHottestLine, MissingProfileKind, ProfileQueryLink};
@@ -72,7 +72,7 @@ impl Measurement {
 }
 
 fn points_of(totals: &FilteredProfileAggregates) -> Vec<(i64, f64)> {
-    let steps = totals.readings.timestamps().into_iter().zip(totals.values_by_time_step(None));
+    let steps = totals.readings.timestamps().into_iter().zip(totals.chart_values_by_time_step(None));
     steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
 }
 
@@ -214,7 +214,7 @@ impl<'a> KindProfiles<'a> {
         let title = measurement_display_name(&self.kind.name);
         match self.stacks.as_str() {
             "" => title.to_owned(),
-            REQUEST_HANDLER_STACK_FILTER => format!("{title} in requests"),
+            OWN_CODE_IN_HANDLERS_FILTER => format!("{title} in requests"),
             _ => format!("{title} in own code"),
         }
     }
@@ -249,8 +249,7 @@ impl<'a> KindProfiles<'a> {
         &self,
         group_by: Option<&str>,
     ) -> Result<Measurement, StatusError> {
-        for stacks in
-            [REQUEST_HANDLER_STACK_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
+        for stacks in [OWN_CODE_IN_HANDLERS_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
         {
             let measured = self.with_stacks(stacks).measure(group_by).await?;
             if measured.totals.total().sum != 0 {

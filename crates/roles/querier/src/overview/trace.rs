@@ -10,7 +10,7 @@ use flamelake_analysis::overview::{TraceReport, TraceSamplesInService};
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
@@ -128,7 +128,7 @@ impl Querier {
             functions.truncate(FUNCTIONS_MAX);
             let mut to = source.destination();
             to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
-            let pod = LabelMeaning::list_label_names(&LabelMeaning::PROCESS_IDENTITY)
+            let pod = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY)
                 .find_map(|name| Some((name, largest.labels.get(name)?)));
             report.parts.push(TraceSamplesInService {
                 title: source.title(),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use flamelake_catalog::{ServiceWithProfileTypes, Ulid};
 use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
-use flamelake_model::service_list::{labels_from_service_and_type, service_list_query_labels};
+use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
 
@@ -26,7 +26,7 @@ impl Plan {
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
-            match service_list_query_labels(&query) {
+            match labels_if_query_lists_services(&query) {
                 Some(names) => self.list_services(catalog, &query, names).await?,
                 None => self.count_rows(catalog, &query, samples_max).await,
             }

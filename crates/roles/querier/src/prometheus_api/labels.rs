@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{EvaluationTimes, LabelsToKeep, RangeSeries, SampleLoadRequest, SelectorSampleUsage, document};
+use flamelake_promql::{
+    EvaluationTimes, LabelsToKeep, RangeSeries, SampleLoadRequest, SelectorEvaluationContext, document,
+};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -164,7 +166,7 @@ async fn load_function_series(
         until: end,
         bucket_ms,
         ends: EvaluationTimes::single(end),
-        usage: SelectorSampleUsage::default(),
+        usage: SelectorEvaluationContext::default(),
     };
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }

@@ -13,7 +13,7 @@ use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, Fu
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::SampleIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
-use flamelake_model::stack_filter::{FrameGranularity, FramePosition};
+use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
 use flamelake_model::{ProfileId, StatusError, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
@@ -159,7 +159,12 @@ impl<'a> TableReader<'a> {
             check_values(listed.len(), "functions", report.timestamps.len())?;
             let (costs, _charge) = self.selection.step_costs(listed, &[], self.steps).await?;
             report.functions.iter_mut().for_each(|row| {
-                costs.fill_function_series(row, &report.series, input.has(OptionalReportPart::Sums), steps_per_round)
+                costs.write_time_series_into_row(
+                    row,
+                    &report.series,
+                    input.has(OptionalReportPart::Sums),
+                    steps_per_round,
+                )
             });
         }
         self.add_services(report, counted).await
@@ -254,7 +259,10 @@ impl<'a> TableReader<'a> {
             self.checked.focus.as_deref().filter(|_| self.checked.input.has(OptionalReportPart::Lines))
         {
             let (table, _charge) = self
-                .read_table(Rows::Positions, &FunctionSelector::Regex(FramePosition::regex_for_function(function)?))
+                .read_table(
+                    Rows::Positions,
+                    &FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?),
+                )
                 .await?;
             let (lines, note) = table.list_line_costs(function, &report.total);
             report.lines = lines;

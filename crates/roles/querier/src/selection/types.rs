@@ -3,15 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
-    MeasurementKind, group_types_by_measurement, is_preferred_duplicate, is_related_measurement, is_same_measurement,
-    memory_fallback_warning, most_common_profile_type, resolve_profile_types, usual_type_if_not_stored,
+    MeasurementKind, default_type_for_missing_measurement, group_types_by_measurement, is_better_source_of_measurement,
+    is_same_measurement, is_same_or_similar_measurement, most_common_profile_type, resolve_profile_types,
+    warning_if_allocations_replace_inuse,
 };
 use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::report::{MeasurementKindList, MeasurementKindRow};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{Labels, ProfileType, StatusError, is_snapshot_type, label_name};
+use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
 
 use crate::Querier;
 use crate::coverage::CoverageInput;
@@ -58,7 +59,7 @@ impl StoredTypes {
         let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
             let has_others = || services.iter().any(|service| !covered.contains(service));
             !read.contains(id)
-                && (is_same_measurement(&read[0], id) || is_related_measurement(&read[0], id) && has_others())
+                && (is_same_measurement(&read[0], id) || is_same_or_similar_measurement(&read[0], id) && has_others())
         };
         let missed: Vec<&String> = self.services.iter().filter(is_missed).map(|(id, _)| id).collect();
         let text = || {
@@ -86,7 +87,9 @@ impl Querier {
         // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
         // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
         // return its allocations instead.
-        if let Some(id) = usual_type_if_not_stored(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
+        if let Some(id) =
+            default_type_for_missing_measurement(&name, &stored.ids()).filter(|_| !stored.services.is_empty())
+        {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
@@ -102,12 +105,16 @@ impl Querier {
         }
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
-        notes.extend(memory_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
-        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
+        notes.extend(
+            warning_if_allocations_replace_inuse(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)),
+        );
+        notes.extend(
+            ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_stacks_inferred_from_calls),
+        );
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
-            for preferred in ids.iter().filter(|preferred| is_preferred_duplicate(preferred, id)) {
+            for preferred in ids.iter().filter(|preferred| is_better_source_of_measurement(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
@@ -147,7 +154,7 @@ impl Querier {
             None => Default::default(),
         };
         let row = |MeasurementKind { name, types }: MeasurementKind| {
-            let are_states = types.iter().any(|id| is_snapshot_type(id) || declared.contains(id));
+            let are_states = types.iter().any(|id| is_gauge_profile_type(id) || declared.contains(id));
             let measure = if are_states { AggregationMethod::Average } else { AggregationMethod::Rate };
             MeasurementKindRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
@@ -164,12 +171,12 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<Vec<String>, StatusError> {
         let declares =
-            Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
+            Selector::from_matchers(vec![Matcher::new(label_name::LABEL_LISTING_GAUGE_TYPES, MatchOp::NotEqual, "")?]);
         let selection =
             ProfileSelectionCriteria { selector: selection.selector.clone().and(declares), ..selection.clone() };
         let candidates = self.stored_types(caller, &selection).await?;
         let mut states = Vec::new();
-        for id in candidates.ids().into_iter().filter(|id| !is_snapshot_type(id)) {
+        for id in candidates.ids().into_iter().filter(|id| !is_gauge_profile_type(id)) {
             let typed = ProfileSelectionCriteria { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
             if self.read_coverage_of(caller, typed).await?.total().measure == AggregationMethod::Average {
                 states.push(id);
@@ -192,17 +199,18 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // The label `ESTIMATED_STACKS` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
+        // The label `LABEL_MARKING_ESTIMATED_STACKS` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
         // asking for it forces the query to read series. Omit it if there is no selector, because the catalog alone can then answer the
         // query.
-        label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED_STACKS.to_owned()));
+        label_names
+            .extend((!selection.selector.is_empty()).then(|| label_name::LABEL_MARKING_ESTIMATED_STACKS.to_owned()));
         let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         let mut stored = StoredTypes::default();
         for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
             let service = labels.value_or_empty(label_name::SERVICE_NAME);
             stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
-            stored.estimated.extend(labels.get(label_name::ESTIMATED_STACKS).map(|_| id.to_owned()));
+            stored.estimated.extend(labels.get(label_name::LABEL_MARKING_ESTIMATED_STACKS).map(|_| id.to_owned()));
         }
         Ok(stored)
     }

@@ -187,7 +187,7 @@ impl Querier {
         let (max_nodes, left, right) = self.check(caller, left.start.min(right.start), check).await?;
         in_budget(|| async {
             if let Some(drawn) =
-                self.top_k(caller, [side(&left), side(&right)], max_nodes, |top_k| top_k.diff()).await?
+                self.top_k(caller, [side(&left), side(&right)], max_nodes, |top_k| top_k.to_flame_graph_diff()).await?
             {
                 return Ok(drawn?.into());
             }

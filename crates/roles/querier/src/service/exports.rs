@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::top_k::LocalTopKTree;
+use flamelake_model::top_k::CallTreeOfHeaviestNodes;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_pprof::{DOT_INPUT_TREE_NODES, DOT_NODES_DEFAULT, ExpectedTruncationResult, PprofBuilder};
+use flamelake_pprof::{DOT_NODES_DEFAULT, FlameGraphTruncationSummary, MIN_NODE_BUDGET_FOR_DOT, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{Caller, Querier};
@@ -59,7 +59,7 @@ impl Querier {
         let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
         in_budget(|| async {
             let kind = checked.profile_type.clone();
-            let source_nodes = max_nodes.max(DOT_INPUT_TREE_NODES);
+            let source_nodes = max_nodes.max(MIN_NODE_BUDGET_FOR_DOT);
             let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
             let draw = move |(cut, _charge)| {
                 flamelake_pprof::render_dot_graph(&cut, &kind.to_string(), &kind.sample_unit, max_nodes)
@@ -82,10 +82,10 @@ impl Querier {
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
-        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_visible_call_paths()?, top_k))) {
-            let expected = ExpectedTruncationResult {
-                total: top_k.total(),
-                threshold: top_k.smallest_shown_total(),
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.call_paths_in_flame_graph()?, top_k))) {
+            let expected = FlameGraphTruncationSummary {
+                total: top_k.sum_of_all_values(),
+                threshold: top_k.smallest_total_in_flame_graph(),
                 nodes: top_k.node_count(),
             };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
@@ -94,7 +94,7 @@ impl Querier {
                 if !builder.has_truncation_marker() {
                     return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
                 }
-                Ok::<_, StatusError>(builder.try_finish_truncation(expected).then_some((builder, charge)))
+                Ok::<_, StatusError>(builder.try_truncate_like_flame_graph(expected).then_some((builder, charge)))
             };
             if let Some(cut) = run_blocking(move || finish(merged)).await?? {
                 return Ok(cut);
@@ -115,7 +115,7 @@ impl Querier {
         &self,
         caller: &Caller,
         checked: CheckedPprof,
-        shown: Option<Arc<LocalTopKTree>>,
+        shown: Option<Arc<CallTreeOfHeaviestNodes>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };

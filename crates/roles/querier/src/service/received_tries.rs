@@ -7,7 +7,7 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use flamelake_model::TenantId;
-use flamelake_model::top_k::{CachedCallTries, CallTreeSet, CallTrie};
+use flamelake_model::top_k::{CallTreeSet, CallTrie, CallTriesKnownToQuerier};
 use parking_lot::Mutex;
 
 /// A least-recently-used cache of call tries (trees of call paths without values) received from other processes, with a size limit in
@@ -25,17 +25,20 @@ impl ReceivedTries {
         Self { bytes_max, entries: Mutex::default() }
     }
 
-    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> CachedCallTries {
+    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> CallTriesKnownToQuerier {
         let entries = self.entries.lock();
-        CachedCallTries::from_tries(entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)))
+        CallTriesKnownToQuerier::from_tries(
+            entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)),
+        )
     }
 
     /// Caches the call tries (trees of call paths without values) in `trees` that were received from other processes. Evicts entries that
     /// no longer fit.
     pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &CallTreeSet) {
         let mut ids = HashSet::new();
-        let received =
-            trees.call_tries().filter(|trie| trie.is_from_other_process() && trie.size_in_querier_cache().is_some());
+        let received = trees
+            .call_tries()
+            .filter(|trie| trie.is_from_other_process() && trie.bytes_charged_if_cacheable().is_some());
         let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
         if received.is_empty() {
             return;
@@ -45,7 +48,7 @@ impl ReceivedTries {
         received.into_iter().for_each(|trie| entries.push_front((tenants.to_vec(), Arc::clone(trie))));
         let mut room = self.bytes_max;
         entries.retain(|(_, trie)| {
-            let rest = trie.size_in_querier_cache().and_then(|bytes| room.checked_sub(bytes));
+            let rest = trie.bytes_charged_if_cacheable().and_then(|bytes| room.checked_sub(bytes));
             room = rest.unwrap_or(room);
             rest.is_some()
         });
@@ -77,12 +80,12 @@ mod tests {
     fn the_most_recently_used_tries_stay_and_only_their_tenant_names_them() {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).call_tries().next().unwrap());
-        let kept = ReceivedTries::new(2 * trie("a").size_in_querier_cache().unwrap());
+        let kept = ReceivedTries::new(2 * trie("a").bytes_charged_if_cacheable().unwrap());
         ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
         kept.insert_from(&shop, &answer("d", false));
-        assert_eq!(kept.known_tries(&shop), CachedCallTries::from_tries([trie("a"), trie("c")]));
-        assert_eq!(kept.known_tries(&bank), CachedCallTries::default());
+        assert_eq!(kept.known_tries(&shop), CallTriesKnownToQuerier::from_tries([trie("a"), trie("c")]));
+        assert_eq!(kept.known_tries(&bank), CallTriesKnownToQuerier::default());
         kept.forget(&shop[0]);
-        assert_eq!(kept.known_tries(&shop), CachedCallTries::default());
+        assert_eq!(kept.known_tries(&shop), CallTriesKnownToQuerier::default());
     }
 }

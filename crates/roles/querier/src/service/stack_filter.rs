@@ -14,7 +14,7 @@ impl Querier {
     /// Sets where to load the rules with which tenants declare a function to be their own code or a library. Stack filters apply these
     /// rules instead of the automatic classification.
     #[must_use]
-    pub fn with_own_code_rules(self, rule_store: Arc<dyn OwnCodeRuleStore>) -> Self {
+    pub fn with_code_classification_rules(self, rule_store: Arc<dyn OwnCodeRuleStore>) -> Self {
         Self { own_code: Some(rule_store), ..self }
     }
 
@@ -25,7 +25,7 @@ impl Querier {
         caller: &Caller,
         query: &PartialQuery,
     ) -> Result<CorrectionsByTenant, StatusError> {
-        let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.needs_code_origins());
+        let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.needs_own_vs_library_classification());
         let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
         let selector = &query.selection().selector;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::top_k::{
-    CallTreeSet, CompleteTreeConditions, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
+    CallTreeSet, ConditionsForSendingUnprunedTrees, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
@@ -125,7 +125,8 @@ impl Querier {
         // may fill half of the cache, and the store-gateways the other half.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / caller.tenants.len().max(1);
         let known = Arc::new(self.shared.tries.known_tries(&caller.tenants));
-        let demand = HeaviestNodesRequest { whole: Some(CompleteTreeConditions { bytes_max, known }), ..demand };
+        let demand =
+            HeaviestNodesRequest { whole: Some(ConditionsForSendingUnprunedTrees { bytes_max, known }), ..demand };
         let answer: CallTreeSet = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
         self.shared.tries.insert_from(&caller.tenants, &answer);
         Ok(answer)

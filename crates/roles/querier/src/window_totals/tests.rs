@@ -6,7 +6,9 @@ use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi,
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionPoint, FunctionSelector, FunctionSeriesResult};
-use flamelake_model::query::{PartialPoint, PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
+use flamelake_model::query::{
+    PartialQuery, PartialResult, PartialResultWithStats, QueryStats, UnmergedTimeSeriesPoint,
+};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, TenantId};
 use flamelake_runtime::clock::SystemClock;
@@ -40,7 +42,7 @@ impl IngesterQueryApi for Profiles {
         let result = match &request.query {
             PartialQuery::TimeSeries(query) => {
                 assert_eq!(query.step_ms, range.end().0 - range.start().0);
-                let point = |(timestamp, sum)| PartialPoint {
+                let point = |(timestamp, sum)| UnmergedTimeSeriesPoint {
                     timestamp,
                     sum,
                     profiles: 1,
@@ -85,7 +87,7 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
     let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(flamelake_api::roles::StandaloneIngester(member)),
+        Arc::new(flamelake_api::roles::SoleIngester(member)),
         Arc::new(Profiles),
         Arc::new(Empty),
         Arc::new(Arc::new(Limits::default())),
@@ -158,7 +160,7 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(flamelake_api::roles::StandaloneIngester(member)),
+        Arc::new(flamelake_api::roles::SoleIngester(member)),
         Arc::new(Profiles),
         Arc::new(Returned),
         Arc::new(Arc::new(Limits::default())),

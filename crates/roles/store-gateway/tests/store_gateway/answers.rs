@@ -15,7 +15,7 @@ use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
 };
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
@@ -139,12 +139,12 @@ fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u3
         samples_start: 0,
         samples_end: samples.len() as u32,
     };
-    let series = SeriesRows {
+    let series = RowsOfOneSeries {
         labels: Labels::from_pairs([("service_name", "shop"), ("__profile_type__", CPU)]),
         profiles: vec![profile],
         stacks: samples.iter().map(|(stack, _)| *stack).collect(),
         values: samples.iter().map(|(_, value)| *value).collect(),
-        ..SeriesRows::default()
+        ..RowsOfOneSeries::default()
     };
     let rows =
         PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series: vec![series] };

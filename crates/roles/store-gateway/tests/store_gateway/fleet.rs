@@ -15,11 +15,12 @@ use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CachedCallTries, CallTrie, CompleteTreeConditions, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
+    CallTrie, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees, GlobalTopKTree, HeaviestNodesRequest,
+    TopKSearchOutcome,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -72,7 +73,7 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
     let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
     ids.sort_unstable();
     let series = |pod: usize| {
-        let mut rows = SeriesRows { labels: labels(service, pod), ..SeriesRows::default() };
+        let mut rows = RowsOfOneSeries { labels: labels(service, pod), ..RowsOfOneSeries::default() };
         for minute in MINUTES {
             let start = rows.stacks.len();
             let salt = 7 * service + 13 * hour + 29 * pod + minute as usize;
@@ -180,8 +181,8 @@ impl World {
         let PartialResult::Tree(expected) = self.query_without_cache(&whole).await else { panic!("not a tree") };
         let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
-            let known = Arc::new(CachedCallTries::from_tries(self.known_tries.clone()));
-            demand.whole = Some(CompleteTreeConditions { bytes_max: self.fleet.offer_bytes, known });
+            let known = Arc::new(CallTriesKnownToQuerier::from_tries(self.known_tries.clone()));
+            demand.whole = Some(ConditionsForSendingUnprunedTrees { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
@@ -342,8 +343,9 @@ fn random_filter(random: &mut impl Rng) -> SampleFilter {
         }
         5 | 6 => {
             let sample_labels = SampleLabelNames::default();
-            let process =
-                fingerprint_process(&sample_labels.process_labels_of(&labels(1, random.random_range(0..PODS))));
+            let process = fingerprint_process(
+                &sample_labels.strip_sample_and_internal_labels(&labels(1, random.random_range(0..PODS))),
+            );
             let ranges = [(process, vec![(random.random_range(0..6) * 20 * MINUTE_MS, i64::MAX)])].into();
             filter.processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
         }

@@ -18,7 +18,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
     TimeSeriesQuery,
 };
-use flamelake_model::rows::{ProfileRow, SeriesRows};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -68,7 +68,7 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
         &mut stacks_of,
     );
     let labels = [("service_name", &*service_name), ("__profile_type__", CPU), ("pod", &format!("pod-{service}"))];
-    let mut series = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
+    let mut series = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
     for profile in 0..shape.profiles as i64 {
         let start = series.stacks.len();
         let mut used: Vec<u32> =

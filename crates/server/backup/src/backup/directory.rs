@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::TenantDirectoryCopy;
+use flamelake_admin::TenantsAndTokensSnapshot;
 
 use super::copies::BackupObjects;
 use super::{BackupRequest, Run};
@@ -15,7 +15,7 @@ use crate::objects::{is_missing_or_damaged, is_not_found};
 #[derive(Debug)]
 pub(super) struct LastDirectory<'a> {
     part: &'a Part,
-    pub(super) directory: TenantDirectoryCopy,
+    pub(super) directory: TenantsAndTokensSnapshot,
     documents: Vec<IndexEntry>,
 }
 
@@ -33,7 +33,7 @@ impl Run<'_> {
         Ok(None)
     }
 
-    pub(super) async fn copy_directory(&self, directory: &TenantDirectoryCopy) -> anyhow::Result<Part> {
+    pub(super) async fn copy_directory(&self, directory: &TenantsAndTokensSnapshot) -> anyhow::Result<Part> {
         let last = self.read_last_directory().await?;
         for _ in 1..ATTEMPTS_MAX {
             match self.copy_admin_folder(directory, last.as_ref()).await {
@@ -47,7 +47,7 @@ impl Run<'_> {
 
     async fn copy_admin_folder(
         &self,
-        directory: &TenantDirectoryCopy,
+        directory: &TenantsAndTokensSnapshot,
         last: Option<&LastDirectory<'_>>,
     ) -> anyhow::Result<Part> {
         let BackupRequest { storage, backup, .. } = self.request;
@@ -69,7 +69,7 @@ impl Run<'_> {
                 Err(error) => return Err(error),
             }
         }
-        directory.write_directory_version_marker(&backup.bucket).await?;
+        directory.write_version_for_loss_detection(&backup.bucket).await?;
 
         let intact = last.map(|last| last.part.index.as_str());
         let index = backup.objects_of(DIRECTORY).write_index(index, intact).await?;

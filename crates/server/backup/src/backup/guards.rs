@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{bail, ensure};
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 
@@ -36,12 +36,12 @@ impl Run<'_> {
         // an older snapshot was restored. For example, restoring Monday's snapshot leaves out a tenant that was created on Tuesday.
         let is_expected = |tenant: &TenantId| {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
-            !self.directory.was_erased_since(tenant, settings) && !self.was_restored(tenant)
+            !self.directory.was_tenant_erased_after_reading(tenant, settings) && !self.was_restored(tenant)
         };
         let expected = Vec::from_iter(self.earlier.tenant_ids().filter(is_expected));
         let lacks_all = !expected.is_empty() && !expected.iter().any(|tenant| stored.contains(tenant));
 
-        let why = if !backed_up.is_ancestor_of(&self.directory, &storage.bucket).await? {
+        let why = if !backed_up.is_same_or_predecessor_of(&self.directory, &storage.bucket).await? {
             "its history of tenant and token changes differs from the backup's"
         } else if named.is_empty() && lacks_all {
             "it has none of the backup's tenants"
@@ -100,7 +100,7 @@ impl Run<'_> {
         if self.was_restored(tenant) {
             return Ok(());
         }
-        if self.directory.was_erased_since(tenant, &last.part.settings) {
+        if self.directory.was_tenant_erased_after_reading(tenant, &last.part.settings) {
             return self.check_drop(tenant, 0, last.count_lasting());
         }
         let spool = &self.spool;
@@ -127,7 +127,7 @@ impl Run<'_> {
         // Count only the profiles that already existed at the last snapshot, so that new profiles cannot hide a loss. They are recognised
         // by their positions in the write-ahead logs. A restore changes these positions, so after a restore, count all profiles.
         let is_restored = self.was_restored(tenant);
-        let is_old_range = |range: &LogRange| range.from < last.state.last_flushed_segment(&range.log);
+        let is_old_range = |range: &WriteAheadLogRange| range.from < last.state.last_flushed_segment(&range.log);
         let is_old = |meta: &BlockMeta| meta.log_ranges.is_empty() || meta.log_ranges.iter().any(is_old_range);
         let counted = state.blocks.values().filter(|meta| is_restored || is_old(meta));
         self.check_drop(tenant, counted.map(|meta| meta.profile_count()).sum(), last.count_lasting())

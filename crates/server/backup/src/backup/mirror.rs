@@ -1,7 +1,7 @@
 //! Upgrades a backup that Flamelake 0.2.0 wrote. Such a backup has no manifest, the file that describes a snapshot. Writing one turns it
 //! into an ordinary snapshot, without copying or moving any object.
 
-use flamelake_admin::TenantDirectoryCopy;
+use flamelake_admin::TenantsAndTokensSnapshot;
 use flamelake_model::{ErrorCode, TenantId};
 
 use super::BackupRequest;
@@ -30,7 +30,7 @@ impl BackupRequest<'_> {
                 manifest.tenants.insert(name, Part { index, verified_ms: Some(i64::MIN), ..part });
             }
         }
-        match TenantDirectoryCopy::read(&self.backup.bucket).await {
+        match TenantsAndTokensSnapshot::read(&self.backup.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 self.report.note(format!(
                     "the tenants and tokens in the backup are damaged, and will be copied again: {}",

@@ -96,7 +96,7 @@ impl Run<'_> {
         let mut blocks = BlockEntries::new();
         if let Some(last) = last {
             self.check_catalog(tenant, &state, last).await?;
-            if !self.directory.was_erased_since(tenant, &last.part.settings) {
+            if !self.directory.was_tenant_erased_after_reading(tenant, &last.part.settings) {
                 blocks = self.reuse_logged_rows(tenant, &mut state, &last.state, &copies).await?;
             }
         }

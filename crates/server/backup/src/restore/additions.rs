@@ -12,9 +12,11 @@ use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
 use flamelake_admin::RestoredProfilesRecorder;
-use flamelake_block::meta::{LogRange, Ulid};
+use flamelake_block::meta::{Ulid, WriteAheadLogRange};
 use flamelake_block::writer::block_folder;
-use flamelake_catalog::delete_objects::{DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME, DeleteCutoff};
+use flamelake_catalog::delete_objects::{
+    DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME, LogPositionsAtDeleteStart,
+};
 use flamelake_catalog::{CatalogCommitOutcome, Commit, RESTORE_LOG_PREFIX};
 use futures::stream::{self, StreamExt as _};
 
@@ -56,7 +58,11 @@ impl Transfer<'_> {
         // write-ahead log, so it deletes no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
-            self.store_delete(&delete.request, &DeleteCutoff::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
+            self.store_delete(
+                &delete.request,
+                &LogPositionsAtDeleteStart::new(delete.request.at_ms, 0, BTreeMap::new()),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -117,7 +123,7 @@ impl Transfer<'_> {
         let log = self.name_log();
         let first = self.run.request.storage.catalog.load(&self.target.tenant).await?.last_flushed_segment(&log);
         let census = Census::new(self, BTreeSet::new()).await?;
-        let own_flushes = LogRange::new(&log, first, u64::MAX);
+        let own_flushes = WriteAheadLogRange::new(&log, first, u64::MAX);
         let upload = async |block: &LocatedBlock| {
             (block.meta.ulid, Box::pin(self.upload_missing_rows(block, &census, &own_flushes)).await)
         };
@@ -128,7 +134,8 @@ impl Transfer<'_> {
         while let Some((source, outcome)) = uploads.next().await {
             match outcome {
                 Ok(Some(upload)) => {
-                    Box::pin(self.commit(upload, LogRange::new(&log, watermark, watermark + 1), &mut credit)).await?;
+                    Box::pin(self.commit(upload, WriteAheadLogRange::new(&log, watermark, watermark + 1), &mut credit))
+                        .await?;
                     watermark += 1;
                 }
                 Ok(None) => {}
@@ -144,7 +151,7 @@ impl Transfer<'_> {
         &self,
         block: &LocatedBlock,
         census: &Census<'_>,
-        own_flushes: &LogRange,
+        own_flushes: &WriteAheadLogRange,
     ) -> anyhow::Result<Option<Upload>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
@@ -171,7 +178,7 @@ impl Transfer<'_> {
         // Build the metadata of the copied block in order to verify its Parquet files. `to_flush` requires a range of log segments, which
         // does not matter here, so pass an empty one.
         let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
-        let written = stored.to_flush(address, LogRange::new("", 0, 0))?;
+        let written = stored.to_flush(address, WriteAheadLogRange::new("", 0, 0))?;
         // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
         written.verify().await.map_err(|error| anyhow!("cannot verify the block after restoring it: {error:#}"))?;
         Ok(Some(Upload { source, stored, id }))
@@ -180,7 +187,7 @@ impl Transfer<'_> {
     async fn commit(
         &self,
         upload: Upload,
-        mut range: LogRange,
+        mut range: WriteAheadLogRange,
         credit: &mut RestoredProfilesRecorder,
     ) -> anyhow::Result<()> {
         let RestoreRequest { storage, report, .. } = self.run.request;

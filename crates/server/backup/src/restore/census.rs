@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use flamelake_block::meta::{BlockMeta, LogRange, TimePeriod, Ulid};
+use flamelake_block::meta::{BlockMeta, TimePeriod, Ulid, WriteAheadLogRange};
 use flamelake_block::reader::{BlockReader, PartitionDataToRead};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
@@ -55,7 +55,7 @@ impl<'a> Census<'a> {
     pub(super) async fn new(transfer: &'a Transfer<'a>, mut damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
         let storage = transfer.run.request.storage;
         let target = &transfer.target.tenant;
-        let mut state = storage.catalog.load_with_full_loss_check(target).await?.as_ref().clone();
+        let mut state = storage.catalog.load_and_detect_lost_commits(target).await?.as_ref().clone();
         damaged.extend(storage.catalog.incomplete_blocks(target, &state).await?);
         let logged = transfer.run.build_logged_blocks(&transfer.run.storage_logs, target, &mut state).await?;
         let retention_ns = transfer.settings.retention().and_then(|retention| i64::try_from(retention.as_nanos()).ok());
@@ -117,7 +117,7 @@ impl<'a> Census<'a> {
     pub(super) async fn compare(
         &self,
         block: &LocatedBlock,
-        own_flushes: Option<&LogRange>,
+        own_flushes: Option<&WriteAheadLogRange>,
     ) -> anyhow::Result<Comparison> {
         let description = block.open().await?.meta;
         let mut comparison = Comparison::new(self.retained_from_ns);
@@ -140,7 +140,7 @@ impl<'a> Census<'a> {
         &self,
         block: &LocatedBlock,
         services: &BTreeSet<String>,
-        own_flushes: Option<&LogRange>,
+        own_flushes: Option<&WriteAheadLogRange>,
     ) -> anyhow::Result<ComparedRows> {
         let exact = TimePeriod { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
         let hours = to_whole_hours(exact);
@@ -175,13 +175,14 @@ impl<'a> Census<'a> {
         Ok(sides)
     }
 
-    async fn list_stored_blocks(&self, own_flushes: Option<&LogRange>) -> anyhow::Result<Vec<LocatedBlock>> {
+    async fn list_stored_blocks(&self, own_flushes: Option<&WriteAheadLogRange>) -> anyhow::Result<Vec<LocatedBlock>> {
         let storage = self.transfer.run.request.storage;
         let target = &self.transfer.target.tenant;
         let state = storage.catalog.load(target).await?;
         let is_own = |meta: &BlockMeta| {
-            let is_in =
-                |own: &LogRange| meta.log_ranges.iter().all(|range| range.log == own.log && own.from <= range.from);
+            let is_in = |own: &WriteAheadLogRange| {
+                meta.log_ranges.iter().all(|range| range.log == own.log && own.from <= range.from)
+            };
             meta.is_hourly && !meta.log_ranges.is_empty() && own_flushes.is_some_and(is_in)
         };
         let unreadable = self.unreadable.borrow();

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::DeleteCutoff;
+use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
 use futures::stream::{self, StreamExt as _};
 
 use super::deletes::parse_delete_key;
@@ -136,7 +136,8 @@ impl Transfer<'_> {
 
         let mut keys = Vec::from_iter(documents.iter().map(|document| document.key.clone()));
         for delete in deletes.iter().filter(|delete| delete.is_applied() && delete.fence.is_none()) {
-            let fence = DeleteCutoff::new(delete.request.at_ms, catalog.version, catalog.last_flushed_segments());
+            let fence =
+                LogPositionsAtDeleteStart::new(delete.request.at_ms, catalog.version, catalog.last_flushed_segments());
             keys.extend(self.store_delete(&delete.request, &fence).await?);
         }
         Ok(keys)

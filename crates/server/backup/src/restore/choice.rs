@@ -77,9 +77,10 @@ pub(super) fn describe_too_early(at_ms: i64, oldest_ms: i64) -> String {
 fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Ulid) -> Option<usize> {
     let first_after = candidates.iter().position(|candidate| candidate.deletes.requested.contains(&delete))?;
     let before = first_after.checked_sub(1)?;
-    let life_before = TenantLife { tenant: tenant.clone(), number: candidates[before].settings.name_reuse_count() };
+    let life_before =
+        TenantLife { tenant: tenant.clone(), number: candidates[before].settings.earlier_tenants_with_same_name() };
     let after = candidates[first_after].settings;
-    (after.name_reuse_count() == life_before.number || after.find_restore_origin(&life_before).is_some())
+    (after.earlier_tenants_with_same_name() == life_before.number || after.find_restore_origin(&life_before).is_some())
         .then_some(before)
 }
 
@@ -108,13 +109,14 @@ fn add_snapshots_before_undone_deletes(
 /// the profiles. The added snapshot is the one that the earlier restore was reading from.
 fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &TenantId, chosen: &mut BTreeSet<usize>) {
     for position in chosen.clone() {
-        let origins = candidates[position].settings.list_restore_origins();
+        let origins = candidates[position].settings.list_restores_by_source_tenant();
         for (life, _) in origins.filter(|(life, origin)| life.tenant == *tenant && !origin.is_complete) {
             // Find the snapshot that the unfinished restore was reading from. It must be older than that restore, so skip the snapshots
             // that already record the restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
                 let origin = candidate.settings.find_restore_origin(&life);
-                candidate.settings.name_reuse_count() == life.number && origin.is_none_or(|origin| origin.is_complete)
+                candidate.settings.earlier_tenants_with_same_name() == life.number
+                    && origin.is_none_or(|origin| origin.is_complete)
             };
             chosen.extend(candidates[..position].iter().rposition(is_source));
         }

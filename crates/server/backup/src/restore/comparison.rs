@@ -253,7 +253,7 @@ mod tests {
             };
             let (letter, total) = word.trim_start_matches(['-', '!', '=']).split_at(1);
             let is_sum = letter.chars().all(char::is_uppercase);
-            let form = if is_sum { (label_name::HOURLY_SUM_WEIGHT, "100") } else { ("pod", "a") };
+            let form = if is_sum { (label_name::LABEL_MARKING_HOURLY_SUMS, "100") } else { ("pod", "a") };
             let series = Labels::from_pairs([(label_name::SERVICE_NAME, "shop"), form]);
             let id = ProfileId([letter.as_bytes()[0]; 16]);
             let profiles = if is_sum { 3 } else { 1 };

@@ -9,8 +9,8 @@ use anyhow::{Context as _, anyhow};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::DeletePredicate;
 use flamelake_catalog::delete_objects::{
-    self, DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
-    DELETE_UNDO_RECORD_FILE_NAME, DeleteCutoff, StoredDeleteRequest, decode_delete_record,
+    self, DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
+    DELETE_UNDO_RECORD_FILE_NAME, LogPositionsAtDeleteStart, StoredDeleteRequest, decode_delete_record,
 };
 use flamelake_model::TenantId;
 use serde::de::DeserializeOwned;
@@ -35,7 +35,7 @@ pub(super) struct Delete {
     pub(super) predicate: DeletePredicate,
     /// The last position in each write-ahead log to which the delete request applies. Rows that were pushed later are not deleted. `None`
     /// if the request began after the snapshot, so that it applies to all rows of the snapshot.
-    pub(super) fence: Option<DeleteCutoff>,
+    pub(super) fence: Option<LogPositionsAtDeleteStart>,
     /// Whether an earlier restore has undone this delete.
     pub(super) is_undone: bool,
     /// Whether the operator has passed this delete to `--undo`.
@@ -139,7 +139,7 @@ impl Run<'_> {
                 id,
                 predicate: request.predicate()?,
                 request,
-                fence: own.read(id, DELETE_CUTOFF_FILE_NAME).await?,
+                fence: own.read(id, DELETE_LOG_POSITIONS_FILE_NAME).await?,
                 is_undone: known.undone.contains(&id),
                 is_named: undo.deletes.contains(&id),
             });

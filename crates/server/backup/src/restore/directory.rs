@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
-use flamelake_admin::{TenantDirectoryCopy, TenantDirectoryRollback};
+use flamelake_admin::{TenantsAndTokensRollback, TenantsAndTokensSnapshot};
 use flamelake_model::{ErrorCode, TenantId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -19,7 +19,7 @@ const DOCUMENTS_AT_ONCE: usize = 16;
 /// The tenants, tokens and usage records that a full restore writes to the storage.
 #[derive(Debug)]
 pub(super) struct WantedDirectory {
-    pub(super) records: TenantDirectoryCopy,
+    pub(super) records: TenantsAndTokensSnapshot,
     /// The objects to copy: the usage records as of the chosen snapshot, and the change history of tenants and tokens as of the newest
     /// snapshot.
     pub(super) documents: Vec<IndexEntry>,
@@ -31,7 +31,7 @@ pub(super) struct WantedDirectory {
 /// The list of tenants and tokens in one snapshot, with the objects that hold its change history and the usage records.
 #[derive(Clone, Debug, Default)]
 struct DirectorySnapshot {
-    records: TenantDirectoryCopy,
+    records: TenantsAndTokensSnapshot,
     documents: Vec<IndexEntry>,
 }
 
@@ -60,7 +60,7 @@ impl Run<'_> {
         add_named_tenants(&mut then.records, chosen);
         add_named_tenants(&mut now.records, newest);
 
-        let rewind = TenantDirectoryRollback {
+        let rewind = TenantsAndTokensRollback {
             then: &then.records,
             now: &now.records,
             tenants: &chosen.tenant_ids().collect(),
@@ -141,7 +141,7 @@ impl Run<'_> {
     pub(super) async fn read_own_directory(
         &self,
         wanted: &WantedDirectory,
-    ) -> anyhow::Result<Option<TenantDirectoryCopy>> {
+    ) -> anyhow::Result<Option<TenantsAndTokensSnapshot>> {
         let RestoreRequest { storage, backup, .. } = self.request;
         let Some(last) = storage.bucket.list(CHANGES).await?.pop() else { return Ok(None) };
         if let Some(change) = wanted.documents.iter().find(|document| document.key == last.key)
@@ -149,14 +149,14 @@ impl Run<'_> {
         {
             return Ok(None);
         }
-        match TenantDirectoryCopy::read(&storage.bucket).await {
+        match TenantsAndTokensSnapshot::read(&storage.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 bail!(
                     "cannot restore, because the destination storage already contains a damaged list of tenants and tokens. \
                      Point the --storage.* flags to an empty bucket or folder, and run the restore again"
                 )
             }
-            read => Ok(Some(read?).filter(|own| !own.has_same_records(&wanted.records))),
+            read => Ok(Some(read?).filter(|own| !own.has_same_tenants_and_tokens(&wanted.records))),
         }
     }
 
@@ -175,7 +175,7 @@ impl Run<'_> {
 
 /// Adds the tenant settings from `manifest` to `records`. A backup of selected tenants does not copy the list of tenants and tokens, so
 /// `records` may be older than the manifest, or empty.
-fn add_named_tenants(records: &mut TenantDirectoryCopy, manifest: &Manifest) {
+fn add_named_tenants(records: &mut TenantsAndTokensSnapshot, manifest: &Manifest) {
     for tenant in manifest.tenant_ids() {
         let part = &manifest.tenants[tenant.as_str()];
         let is_newer = manifest.directory.as_ref().is_none_or(|directory| directory.at_ms < part.at_ms);

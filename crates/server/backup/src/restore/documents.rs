@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_catalog::delete_objects::{
-    DELETE_CUTOFF_FILE_NAME, DELETE_REQUEST_FILE_NAME, DeleteCutoff, EMPTIED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
-    encode_delete_record,
+    DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME, EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart,
+    StoredDeleteRequest, encode_delete_record,
 };
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -39,10 +39,10 @@ impl Transfer<'_> {
     pub(super) async fn store_delete(
         &self,
         request: &StoredDeleteRequest,
-        fence: &DeleteCutoff,
+        fence: &LogPositionsAtDeleteStart,
     ) -> anyhow::Result<[String; 2]> {
         let RestoreRequest { storage, report, .. } = self.run.request;
-        let fence_key = delete_key(&self.target.tenant, request.id, DELETE_CUTOFF_FILE_NAME);
+        let fence_key = delete_key(&self.target.tenant, request.id, DELETE_LOG_POSITIONS_FILE_NAME);
         let request_key = delete_key(&self.target.tenant, request.id, DELETE_REQUEST_FILE_NAME);
         // First write the cutoff (`fence`): the last position in each write-ahead log to which the delete applies. Without it, the request
         // would also remove rows that are pushed after the restore.
@@ -74,8 +74,8 @@ impl Transfer<'_> {
                 Some((id, _)) if self.plan.deletes.iter().any(|delete| delete.id == id) => {}
                 // Skip the objects of a delete request that refer to positions in write-ahead logs. In the target tenant, these positions
                 // would select different rows.
-                Some((_, name)) if name == DELETE_CUTOFF_FILE_NAME || name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX) => {
-                }
+                Some((_, name))
+                    if name == DELETE_LOG_POSITIONS_FILE_NAME || name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX) => {}
                 Some((id, DELETE_REQUEST_FILE_NAME)) => requests.push((id, document)),
                 Some(_) => documents.push(document),
             }
@@ -84,10 +84,10 @@ impl Transfer<'_> {
 
         // Write each request last, because the compactor starts a delete as soon as its request exists.
         for (id, request) in requests {
-            let fence = DeleteCutoff::new(id.timestamp_ms() as i64, 0, BTreeMap::new());
+            let fence = LogPositionsAtDeleteStart::new(id.timestamp_ms() as i64, 0, BTreeMap::new());
             put(
                 &storage.bucket,
-                &delete_key(target, id, DELETE_CUTOFF_FILE_NAME),
+                &delete_key(target, id, DELETE_LOG_POSITIONS_FILE_NAME),
                 encode_delete_record(&fence).into(),
                 *report,
             )

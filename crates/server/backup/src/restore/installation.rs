@@ -5,7 +5,7 @@
 //! it is interrupted, the same command can therefore finish it, even if servers have been started in the meantime.
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_admin::{RestoreTargetTenants, TenantDirectoryCopy};
+use flamelake_admin::{TenantsAndTokensSnapshot, TenantsInRestoreTarget};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
@@ -59,7 +59,7 @@ impl Run<'_> {
         self.install_directory(chosen, &wanted, own.is_some()).await?;
         let has_usage = own.is_none() && chosen.directory.is_some() && !wanted.is_damaged;
         let installation = RestoredDirectory { records, is_own: own.is_some(), has_usage };
-        let directory = RestoreTargetTenants::open(&storage.bucket, &storage.clock).await?;
+        let directory = TenantsInRestoreTarget::open(&storage.bucket, &storage.clock).await?;
         let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, Some(installation))).await
         };
@@ -135,12 +135,12 @@ impl Run<'_> {
     fn list_remaining_tenants<'m>(
         &self,
         chosen: &'m Manifest,
-        directories: &[&TenantDirectoryCopy],
+        directories: &[&TenantsAndTokensSnapshot],
     ) -> Vec<(TenantId, Vec<PartVersion<'m>>)> {
         let mut tenants = Vec::new();
         for tenant in chosen.tenant_ids() {
             let part = &chosen.tenants[tenant.as_str()];
-            if directories.iter().any(|directory| directory.was_erased_since(&tenant, &part.settings)) {
+            if directories.iter().any(|directory| directory.was_tenant_erased_after_reading(&tenant, &part.settings)) {
                 let note = format!(
                     "{tenant}: the tenant was removed, and is left out. To get it back, restore it by its name"
                 );
@@ -153,7 +153,7 @@ impl Run<'_> {
     }
 
     /// Reports each tenant whose copy is older than the chosen snapshot, or is missing from it.
-    fn report_gaps(&self, chosen: &Manifest, newest: &Manifest, records: &TenantDirectoryCopy) {
+    fn report_gaps(&self, chosen: &Manifest, newest: &Manifest, records: &TenantsAndTokensSnapshot) {
         let report = self.request.report;
         for (owner, why) in &chosen.failures {
             report.note(format!("{owner}: the backup run for this snapshot could not copy it: {why}"));
@@ -166,8 +166,10 @@ impl Run<'_> {
                 ));
             }
             if let Some(lives) = self.history.describe_lives(name) {
-                report
-                    .note(format!("{name}: this snapshot has life {}, and {lives}", part.settings.name_reuse_count()));
+                report.note(format!(
+                    "{name}: this snapshot has life {}, and {lives}",
+                    part.settings.earlier_tenants_with_same_name()
+                ));
             }
         }
         for tenant in newest.tenant_ids().filter(|tenant| !chosen.tenants.contains_key(tenant.as_str())) {
@@ -193,8 +195,8 @@ impl Run<'_> {
         // An interrupted restore may already have written the list of tenants and tokens, and servers may have been started afterwards. If
         // the stored list is the wanted one, leave it as it is.
         if self.evidence_of_use.is_some() {
-            let stored = TenantDirectoryCopy::read(&self.request.storage.bucket).await;
-            if stored.is_ok_and(|stored| stored.has_same_records(&wanted.records)) {
+            let stored = TenantsAndTokensSnapshot::read(&self.request.storage.bucket).await;
+            if stored.is_ok_and(|stored| stored.has_same_tenants_and_tokens(&wanted.records)) {
                 return Ok(());
             }
         }

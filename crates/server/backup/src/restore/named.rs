@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, ensure};
-use flamelake_admin::{RestoreTargetTenants, TenantDirectoryCopy};
+use flamelake_admin::{TenantsAndTokensSnapshot, TenantsInRestoreTarget};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
@@ -44,11 +44,11 @@ impl Run<'_> {
             }
         }
         if !chosen.is_empty() {
-            let stored = TenantDirectoryCopy::read(&storage.bucket).await?;
+            let stored = TenantsAndTokensSnapshot::read(&storage.bucket).await?;
             self.check_undone_deletes(&chosen, &stored, RestoreMode::Named).await?;
         }
 
-        let directory = RestoreTargetTenants::open(&storage.bucket, &storage.clock).await?;
+        let directory = TenantsInRestoreTarget::open(&storage.bucket, &storage.clock).await?;
         let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };

@@ -43,7 +43,7 @@ pub(super) enum Kinship {
 
 impl Life<'_> {
     pub(super) fn id(self) -> TenantLife {
-        TenantLife { tenant: self.tenant.clone(), number: self.settings.name_reuse_count() }
+        TenantLife { tenant: self.tenant.clone(), number: self.settings.earlier_tenants_with_same_name() }
     }
 
     /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.
@@ -57,7 +57,7 @@ impl Life<'_> {
         }
         // The snapshot's tenant may itself have been restored from an earlier tenant. That earlier tenant belongs to the same customer, and
         // so does every other tenant that was restored from it.
-        for (ancestor, _) in self.settings.list_restore_origins() {
+        for (ancestor, _) in self.settings.list_restores_by_source_tenant() {
             if let Some(origin) = other.settings.find_restore_origin(&ancestor) {
                 return heir(&origin.earlier_deletes);
             } else if other.id() == ancestor {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
-use flamelake_admin::{TenantDirectoryCopy, TenantSettings};
+use flamelake_admin::{TenantSettings, TenantsAndTokensSnapshot};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
@@ -92,7 +92,7 @@ impl Run<'_> {
         &self,
         tenant: &TenantId,
         version: PartVersion<'_>,
-        directory: &TenantDirectoryCopy,
+        directory: &TenantsAndTokensSnapshot,
         mode: RestoreMode,
     ) -> anyhow::Result<Plan> {
         let snapshot = self.open_snapshot(tenant, version).await?;
@@ -153,7 +153,7 @@ impl Run<'_> {
         Ok(Plan { snapshot, target, relation, deletes, earlier_deletes: ignored, knows_all_deletes, scope, method })
     }
 
-    async fn inspect(&self, name: &TenantId, directory: &TenantDirectoryCopy) -> anyhow::Result<StoredTenant> {
+    async fn inspect(&self, name: &TenantId, directory: &TenantsAndTokensSnapshot) -> anyhow::Result<StoredTenant> {
         let storage = self.request.storage;
         let is_unused = self.is_unused(name).await?;
         let catalog =
@@ -214,7 +214,7 @@ impl Run<'_> {
     pub(super) async fn check_undone_deletes(
         &self,
         chosen: &[(TenantId, Vec<PartVersion<'_>>)],
-        directory: &TenantDirectoryCopy,
+        directory: &TenantsAndTokensSnapshot,
         mode: RestoreMode,
     ) -> anyhow::Result<()> {
         let mut unknown = self.request.undo.deletes.clone();

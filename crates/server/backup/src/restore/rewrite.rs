@@ -82,7 +82,7 @@ impl Transfer<'_> {
             tenant: &staged.tenant,
             source: &staged.meta,
             result: staged.place.catalog.next_replacement_block_id(catalog, &[staged.meta.ulid]),
-            is_format_2: catalog.is_format_2_or_later(),
+            is_format_2: catalog.supports_sharded_blocks(),
             rows_bytes_max: ROWS_BYTES_MAX,
         }
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::{PrepareTargetTenantRequest, RestoreTargetTenants, TenantDirectoryCopy, TenantSettings};
+use flamelake_admin::{PrepareTargetTenantRequest, TenantSettings, TenantsAndTokensSnapshot, TenantsInRestoreTarget};
 use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_delete_record};
 use flamelake_model::{TenantId, TenantLife};
 
@@ -22,7 +22,7 @@ use crate::{ProgressEvent, format_timestamp};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RestoredDirectory<'a> {
     /// The tenants and tokens that the destination has now.
-    pub(super) records: &'a TenantDirectoryCopy,
+    pub(super) records: &'a TenantsAndTokensSnapshot,
     /// Whether the destination has kept the list of tenants and tokens that it had before. That list may lack the limits of the restored
     /// tenants.
     pub(super) is_own: bool,
@@ -37,7 +37,7 @@ impl Run<'_> {
         &self,
         tenant: &TenantId,
         versions: &[PartVersion<'_>],
-        directory: &RestoreTargetTenants,
+        directory: &TenantsInRestoreTarget,
         installation: Option<RestoredDirectory<'_>>,
     ) -> TenantOutcome {
         let faults = Faults::new(self.request.report, tenant);
@@ -68,7 +68,7 @@ impl Run<'_> {
     async fn restore_version(
         &self,
         version: PartVersion<'_>,
-        directory: &RestoreTargetTenants,
+        directory: &TenantsInRestoreTarget,
         installation: Option<RestoredDirectory<'_>>,
         faults: &Faults<'_>,
     ) -> anyhow::Result<(RestoredProfileCounts, Scope)> {
@@ -76,7 +76,7 @@ impl Run<'_> {
         let plan = match installation {
             Some(installation) => self.plan(tenant, version, installation.records, RestoreMode::Installation).await?,
             None => {
-                let stored = TenantDirectoryCopy::read(&self.request.storage.bucket).await?;
+                let stored = TenantsAndTokensSnapshot::read(&self.request.storage.bucket).await?;
                 let plan = self.plan(tenant, version, &stored, RestoreMode::Named).await?;
                 self.report_source(&plan, &stored);
                 plan
@@ -85,7 +85,7 @@ impl Run<'_> {
         self.report_deletes(&plan);
 
         let settings = self.admit(&plan, directory, installation).await?;
-        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.name_reuse_count() };
+        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.earlier_tenants_with_same_name() };
         let transfer = Transfer { run: self, directory, plan: &plan, target, settings, faults };
         let tally = match plan.method {
             Method::Checkpoint => {
@@ -112,7 +112,7 @@ impl Run<'_> {
     async fn admit(
         &self,
         plan: &Plan,
-        directory: &RestoreTargetTenants,
+        directory: &TenantsInRestoreTarget,
         installation: Option<RestoredDirectory<'_>>,
     ) -> anyhow::Result<TenantSettings> {
         let Plan { snapshot, target, relation, .. } = plan;
@@ -160,19 +160,24 @@ impl Run<'_> {
         let versions = self.history.list_versions(snapshot.tenant.as_str());
         let backed_up = versions.iter().map(|version| &version.part.settings);
         let mut known = backed_up.chain([&target.settings].into_iter().filter(|_| target.has_record));
-        let last = known.rfind(|settings| settings.name_reuse_count() == snapshot.settings.name_reuse_count());
+        let last = known.rfind(|settings| {
+            settings.earlier_tenants_with_same_name() == snapshot.settings.earlier_tenants_with_same_name()
+        });
         let is_suspended_since = target.name == snapshot.tenant && last.is_some_and(TenantSettings::is_suspended);
         snapshot.settings.is_suspended() || is_suspended_since
     }
 
     /// Reports which snapshot a tenant is restored from, and warns about later changes that the backup does not contain.
-    fn report_source(&self, plan: &Plan, stored: &TenantDirectoryCopy) {
+    fn report_source(&self, plan: &Plan, stored: &TenantsAndTokensSnapshot) {
         let report = self.request.report;
         let Plan { snapshot, target, .. } = plan;
         let tenant = &snapshot.tenant;
         report.note(format!("{tenant}: restoring the snapshot of {}", format_timestamp(snapshot.at_ms)));
         if let Some(lives) = self.history.describe_lives(tenant.as_str()) {
-            report.note(format!("{tenant}: this is life {}, and {lives}", snapshot.settings.name_reuse_count()));
+            report.note(format!(
+                "{tenant}: this is life {}, and {lives}",
+                snapshot.settings.earlier_tenants_with_same_name()
+            ));
         }
         if target.name != *tenant && stored.tenant_settings(tenant).is_removal_pending() {
             report.note(format!(
@@ -181,9 +186,10 @@ impl Run<'_> {
         }
         if !plan.knows_all_deletes {
             let versions = self.history.list_versions(tenant.as_str());
-            let last = versions
-                .iter()
-                .rfind(|version| version.part.settings.name_reuse_count() == snapshot.settings.name_reuse_count());
+            let last = versions.iter().rfind(|version| {
+                version.part.settings.earlier_tenants_with_same_name()
+                    == snapshot.settings.earlier_tenants_with_same_name()
+            });
             let known_ms = last.map_or(snapshot.at_ms, |version| version.date().at_ms);
             report.note(format!(
                 "{tenant}: deletes of this tenant after {} are not in the backup: repeat them",

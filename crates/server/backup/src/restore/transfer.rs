@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
-use flamelake_admin::{RestoreTargetTenants, RestoredProfilesRecorder, TenantSettings};
+use flamelake_admin::{RestoredProfilesRecorder, TenantSettings, TenantsInRestoreTarget};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{TenantId, TenantLife};
 
@@ -45,7 +45,7 @@ impl<'a> Faults<'a> {
 #[derive(Debug)]
 pub(super) struct Transfer<'a> {
     pub(super) run: &'a Run<'a>,
-    pub(super) directory: &'a RestoreTargetTenants,
+    pub(super) directory: &'a TenantsInRestoreTarget,
     pub(super) plan: &'a Plan,
     /// The tenant that receives the profiles.
     pub(super) target: TenantLife,
@@ -55,14 +55,14 @@ pub(super) struct Transfer<'a> {
 
 impl Transfer<'_> {
     pub(super) fn new_restore_credit(&self) -> RestoredProfilesRecorder {
-        self.directory.restored_profiles_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
+        self.directory.billing_exemption_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
     }
 
     /// Fails if the target tenant has been erased since its restore began.
     pub(super) async fn check_life(&self) -> anyhow::Result<()> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
         ensure!(
-            now.name_reuse_count() == self.target.number && !now.has_erasure_begun(),
+            now.earlier_tenants_with_same_name() == self.target.number && !now.has_erasure_begun(),
             "the restore has stopped, because the target tenant was removed during its restore"
         );
         Ok(())

@@ -48,7 +48,7 @@ pub(super) async fn build(
         guarded: admin
             .operator_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
             .merge(flamelake_web::admin_ui_routes()),
-        members: PortRoutes::new().with_grpc_service(Arc::clone(&deps.inquiries).into_grpc_service()),
+        members: PortRoutes::new().with_grpc_service(Arc::clone(&deps.inquiries).into_broadcast_receiving_service()),
         ..Contribution::default()
     };
     (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run(stop)))

@@ -6,7 +6,7 @@ use flamelake_admin::{AdminService, TenantDirectory};
 use flamelake_api::roles::inquiry::BroadcastTopic;
 use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
-    Compactor, CompactorDeps, CompactorPosition, TenantOwnership, compactor_status_grpc_service,
+    Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,
     compactor_status_routes, delete_api_routes,
 };
 use flamelake_findings::FindingStore;
@@ -70,12 +70,12 @@ impl TenantOwnership for OwnedTenants {
         !self.directory.may_compact(tenant)
     }
 
-    fn seat(&self) -> Option<CompactorPosition> {
+    fn seat(&self) -> Option<CompactorIndexAndCount> {
         self.members
             .as_ref()?
             .local_compactor_index_and_count()
             .filter(|(_, count)| *count > 1)
-            .map(|(index, count)| CompactorPosition { index, count })
+            .map(|(index, count)| CompactorIndexAndCount { index, count })
     }
 
     fn is_ready(&self) -> bool {

@@ -24,7 +24,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         return Ok(Contribution::default());
     }
     let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
-    let querier = querier(deps, store, local).with_own_code_rules(Arc::new(settings.clone()));
+    let querier = querier(deps, store, local).with_code_classification_rules(Arc::new(settings.clone()));
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &querier)?;
     let watched = querier.clone();

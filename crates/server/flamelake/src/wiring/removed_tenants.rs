@@ -20,10 +20,10 @@ pub(super) fn watch<F: Future<Output = ()> + Send + 'static>(
     let lives = deps.limits.lives();
     let clock = Arc::clone(deps.clock);
     let watch = async move {
-        let mut handled = lives.removal_counts_since_startup();
+        let mut handled = lives.tenant_removal_counts_since_startup();
         loop {
             clock.sleep(CHECK_EVERY).await;
-            for (tenant, endings) in lives.removal_counts_since_startup() {
+            for (tenant, endings) in lives.tenant_removal_counts_since_startup() {
                 if handled.insert(tenant.clone(), endings) != Some(endings) {
                     forget(tenant).await;
                 }

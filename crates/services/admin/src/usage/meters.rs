@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_broadcast_json};
+use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_cluster_message_as_json};
 use flamelake_api::roles::meter::DailyUsage;
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
@@ -43,10 +43,12 @@ impl AdminService {
     /// last saved content.
     pub(crate) async fn save_meters(&self, saved: &mut BTreeMap<String, u64>) -> Result<(), StatusError> {
         let mut objects = BTreeMap::from_iter(
-            self.read_own_meters(None).iter().map(|(day, own)| (key(*day, &self.run_id), encode_broadcast_json(own))),
+            self.read_own_meters(None)
+                .iter()
+                .map(|(day, own)| (key(*day, &self.run_id), encode_cluster_message_as_json(own))),
         );
         let uses = self.deps.directory.visits.lock().list_uses();
-        objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), encode_broadcast_json(&uses));
+        objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), encode_cluster_message_as_json(&uses));
         saved.retain(|key, _| objects.contains_key(key));
         for (key, json) in objects {
             let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&json);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{BlockLosingProfiles, DerivedDataStore};
+use flamelake_api::roles::{BlockPendingProfileRemoval, ProfileRemovalListener};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;
@@ -32,8 +32,8 @@ struct Count<'a> {
 #[derive(Clone, Copy, Debug)]
 enum Occasion<'a> {
     Routine,
-    BeforeRemoval(&'a [BlockLosingProfiles]),
-    AfterRemoval(&'a [BlockLosingProfiles]),
+    BeforeRemoval(&'a [BlockPendingProfileRemoval]),
+    AfterRemoval(&'a [BlockPendingProfileRemoval]),
 }
 
 impl AdminService {
@@ -78,7 +78,7 @@ impl AdminService {
     async fn count_leaving(
         &self,
         tenant: &TenantId,
-        blocks: &[BlockLosingProfiles],
+        blocks: &[BlockPendingProfileRemoval],
         occasion: Occasion<'_>,
     ) -> Result<(), StatusError> {
         let days =
@@ -97,7 +97,7 @@ impl AdminService {
     }
 
     async fn list_active_months(&self, tenant: &TenantId, meters: &Meters) -> Result<BTreeSet<Month>, StatusError> {
-        let state = self.deps.catalog.load_without_loss_check(tenant).await.map_err(to_status)?;
+        let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await.map_err(to_status)?;
         let life = self.deps.directory.life_of(tenant).to_string();
         let days_of_blocks = state.blocks.values().filter(|block| !block.is_hourly).flat_map(|block| days_of(block));
         let days_of_meters = meters.iter().filter(|(_, all)| all.0.contains_key(&life)).map(|(day, _)| *day);
@@ -116,7 +116,7 @@ impl AdminService {
             let update = |before: Statement| async move {
                 // Read the catalog after the month's usage record, not before. Otherwise this run could overwrite the record with counts
                 // from an older catalog version than the record is based on.
-                let state = self.deps.catalog.load_without_loss_check(tenant).await.map_err(to_status)?;
+                let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
                     let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
                     return Err(StatusError::unavailable(why));
@@ -183,12 +183,12 @@ impl Occasion<'_> {
 /// Counts profiles for billing before a delete request or the retention removes them, because removed profiles are billed too. Billing must
 /// not block the removal, so a failure is only reported.
 #[async_trait]
-impl DerivedDataStore for AdminService {
-    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockLosingProfiles]) {
+impl ProfileRemovalListener for AdminService {
+    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockPendingProfileRemoval]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
     }
 
-    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockLosingProfiles]) {
+    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockPendingProfileRemoval]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
     }
 

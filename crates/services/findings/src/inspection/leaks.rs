@@ -2,8 +2,8 @@
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
 use flamelake_analysis::watch::{
-    DetectableLeaks, LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakVerdict, MeasuredResource, ProfileSelection,
-    ResourceLeak, list_leak_candidates,
+    LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, MeasuredResource,
+    ProfileSelection, ResourceLeak, list_leak_candidates,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -20,7 +20,7 @@ impl Inspection<'_> {
     pub(super) fn awaits_leak_check(&self) -> bool {
         match self.known.leak_coverage.get(&service_key(self.service)) {
             None => self.inventory.can_show_leaks(),
-            Some(DetectableLeaks::TooEarly(ready_ms)) => *ready_ms <= self.span.until_ms,
+            Some(LeakDetectionSensitivity::TooEarly(ready_ms)) => *ready_ms <= self.span.until_ms,
             Some(_) => false,
         }
     }
@@ -38,7 +38,7 @@ impl Inspection<'_> {
         }
         if let Some(profiled) = self.read_subject(MeasuredResource::LeakedGoroutines, HOUR_MS).await? {
             self.find_blocked(&profiled, changes).await?;
-            coverages.push(DetectableLeaks::All);
+            coverages.push(LeakDetectionSensitivity::All);
         }
         // Record which kinds of leaks this check had enough profiles to detect. If the service has several profile types, record the
         // weakest of their results.
@@ -75,7 +75,7 @@ impl Inspection<'_> {
         &self,
         profiled: &ProfiledFleet,
         changes: &mut Vec<DocumentChange>,
-    ) -> Result<DetectableLeaks, StatusError> {
+    ) -> Result<LeakDetectionSensitivity, StatusError> {
         let fleet = profiled.fleet.clone();
         let subject = profiled.subject;
         let plan = match run_blocking(move || LeakCheckPlan::new(&fleet, subject)).await? {

@@ -145,8 +145,9 @@ impl Inspection<'_> {
             return stored;
         }
         if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
-            let total =
-                fleet.mean_usage_per_second(TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS));
+            let total = fleet.mean_cost_rate_including_pauses(
+                TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
+            );
             let (growth, summary) = regression.growth_and_summary(*subject, total);
             let (amount, unit) = subject.to_display_rate(growth.additional_cost());
             finding.summary = summary;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::finding::{EnvironmentVerdict, FindingEvidence, Release, ReleaseVerdict};
+use flamelake_analysis::finding::{FindingEvidence, Release, ReleaseVerdict, ReleaseVerdictInEnvironment};
 use flamelake_analysis::watch::{MeasuredResource, NoVerdictReason, RELEASE_SOAK_MIN_MS, Rollout, RolloutOutcome};
 use flamelake_model::{MINUTE_MS, StatusError};
 
@@ -86,7 +86,7 @@ impl Inspection<'_> {
             let release = &mut stored.release;
             let old = release.environments.extract_if(.., |it| it.name == *name).next();
             let since_ms = judged.iter().map(|it| it.rollout.since_ms).min().or(old.as_ref().map(|it| it.since_ms));
-            let mut new = EnvironmentVerdict {
+            let mut new = ReleaseVerdictInEnvironment {
                 name: name.clone(),
                 since_ms: since_ms.unwrap_or(self.span.from_ms),
                 ..to_verdict(judged)
@@ -137,8 +137,9 @@ impl Inspection<'_> {
 }
 
 /// Combines the outcomes of all measurements in one environment into a verdict.
-fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
-    let verdict = |verdict, reason| EnvironmentVerdict { verdict, reason, ..EnvironmentVerdict::default() };
+fn to_verdict(judged: &[RolloutResult]) -> ReleaseVerdictInEnvironment {
+    let verdict =
+        |verdict, reason| ReleaseVerdictInEnvironment { verdict, reason, ..ReleaseVerdictInEnvironment::default() };
     let mut passed = Vec::new();
     let mut open = None;
     for RolloutResult { subject, rollout, summary, .. } in judged {
@@ -164,7 +165,7 @@ fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
                  {first} would have been seen.{caveat}",
                 (detectable * 100.0).ceil()
             );
-            EnvironmentVerdict { detectable: Some(*detectable), ..verdict(ReleaseVerdict::Pass, reason) }
+            ReleaseVerdictInEnvironment { detectable: Some(*detectable), ..verdict(ReleaseVerdict::Pass, reason) }
         }
         (None, Some((_, obstacle @ NoVerdictReason::TooYoung))) => {
             verdict(ReleaseVerdict::Pending, obstacle.to_string())
@@ -195,7 +196,9 @@ fn set_evidence(release: &mut Release, judged: &[RolloutResult]) {
 fn sum_up(release: &mut Release) {
     release.environments.sort_by_key(|it| it.since_ms);
     let find = |verdict| release.environments.iter().rfind(|it| it.verdict == verdict);
-    let Some(EnvironmentVerdict { name, verdict, reason, .. }) = PRECEDENCE.into_iter().find_map(find) else { return };
+    let Some(ReleaseVerdictInEnvironment { name, verdict, reason, .. }) = PRECEDENCE.into_iter().find_map(find) else {
+        return;
+    };
     release.reason = if name.is_empty() || *verdict == ReleaseVerdict::Fail {
         reason.clone()
     } else {

@@ -134,7 +134,7 @@ impl Names {
         let memory = RequestMemoryAccount::current();
         let mut table = SymbolTable::new();
         let mut stack_ids = Vec::new();
-        let bytes = count_nodes(frame) * (NODE_BYTES + StackFilterLocationMatcher::WORKING_BYTES_PER_STACK);
+        let bytes = count_nodes(frame) * (NODE_BYTES + StackFilterLocationMatcher::SCRATCH_MEMORY_BYTES_PER_STACK);
         memory.reserve_bytes(bytes)?;
         table.intern_profile_symbols(frame, &mut stack_ids);
         let snapshot = table.snapshot();

@@ -154,7 +154,9 @@ impl Store {
     pub(super) async fn outcome(&self, tenant: &TenantId, id: &Id) -> Result<Option<Outcome>, StatusError> {
         let key = key(tenant, id, END);
         let Some(bytes) = self.get(&key).await? else { return Ok(None) };
-        flamelake_rpc::large_answers::run_inline_if_small(bytes.len(), move || parse_end(&key, &bytes)).await?.map(Some)
+        flamelake_rpc::large_answers::offload_to_thread_if_large(bytes.len(), move || parse_end(&key, &bytes))
+            .await?
+            .map(Some)
     }
 
     /// Lists a tenant's queries, oldest first.

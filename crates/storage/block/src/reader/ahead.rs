@@ -18,7 +18,7 @@ use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::PartitionMeta;
-use crate::sums::UsablePrecomputedSums;
+use crate::sums::PrecomputedSumsKind;
 use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
 /// Describes which data a query reads from each partition. The series are always read.
@@ -33,7 +33,7 @@ pub struct PartitionDataToRead {
     /// How the query reads samples, if it does.
     pub samples: Option<SampleReadMode>,
     /// The precomputed sums that the query can read instead of profiles and samples, in partitions that have them.
-    pub sums: Option<UsablePrecomputedSums>,
+    pub sums: Option<PrecomputedSumsKind>,
 }
 
 /// How a query reads samples.
@@ -82,7 +82,7 @@ impl PartitionDataToRead {
         let has_symbols = self.symbols.is_some();
         let has_locations = self.symbols == Some(SymbolDetailLevel::Locations);
         let if_so = |is_read: bool, columns: &[&'static str]| if is_read { columns.to_vec() } else { Vec::new() };
-        let is_by_service = matches!(self.sums, Some(UsablePrecomputedSums::Stacks(_)));
+        let is_by_service = matches!(self.sums, Some(PrecomputedSumsKind::Stacks(_)));
         let mut columns = match table {
             Table::Pushes => if_so(self.sums.is_some() && !is_by_service, &PUSH_COLUMNS),
             Table::ServiceRollups => if_so(is_by_service, &ROLLUP_COLUMNS),

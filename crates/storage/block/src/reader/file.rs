@@ -87,7 +87,7 @@ impl BlockFile {
 
     /// Returns how many bytes are transferred to fetch these ranges.
     pub(super) fn bytes_to_fetch(&self, ranges: Vec<Range<u64>>) -> Result<u64, ReadError> {
-        Ok(self.bucket.bytes_fetched_for_ranges(&self.chunks(ranges)?))
+        Ok(self.bucket.bytes_needed_to_fetch_ranges(&self.chunks(ranges)?))
     }
 
     /// Returns an existing prefetch that covers the ranges, or registers a new one that other queries can share.

@@ -162,7 +162,7 @@ impl BlockReader {
     /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `bucketed_range`. The samples of
     /// individual series are fetched only for the times that these sums do not cover.
     #[boxed]
-    pub async fn plan_service_rollup_fetch(
+    pub async fn plan_fetching_sums_per_service(
         &self,
         series_by_partition: &[(u16, &[u32])],
         bucketed_range: BucketedTimeRange,
@@ -173,7 +173,7 @@ impl BlockReader {
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
             let mut left = room;
-            for cell in bucketed_range.intervals_overlapping_partition(self.partition(part)?) {
+            for cell in bucketed_range.bucket_ranges_overlapping_partition(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
                     self,

@@ -142,7 +142,10 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
         let own = by_type
-            .entry((empty_profile::profile_type_of_series(labels), labels.get(label_name::STACKS_DROPPED_BY_SAMPLING)))
+            .entry((
+                empty_profile::profile_type_of_series(labels),
+                labels.get(label_name::LABEL_MARKING_DROPPED_STACKS),
+            ))
             .or_default();
         own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
     }
@@ -222,7 +225,7 @@ impl Pushes<'_> {
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
             is_snapshot_series(labels)
-                || [label_name::STACKS_DROPPED_BY_SAMPLING, label_name::SAMPLING_RULE]
+                || [label_name::LABEL_MARKING_DROPPED_STACKS, label_name::SAMPLING_RULE]
                     .iter()
                     .any(|name| labels.get(name).is_some())
         };

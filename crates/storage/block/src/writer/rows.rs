@@ -2,8 +2,8 @@
 
 use arrow_array::builder::FixedSizeBinaryBuilder;
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
-use flamelake_model::rows::{ProfileRow, SeriesRows};
-use flamelake_model::{ExactDivisor, Labels, common_divisor, label_name};
+use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::{FastDivisorForMultiples, Labels, common_divisor, label_name};
 
 use super::column::{Column, Run, labels_builder, part_column, push_run, values};
 use super::preorder::DROPPED;
@@ -104,7 +104,7 @@ impl SeriesWriter {
     }
 
     /// Adds a series. `sink` receives columns of `samples` whenever a batch is full.
-    pub(super) fn write(&mut self, mut rows: SeriesRows, new_stacks: &[u32], sink: &mut dyn FnMut(Vec<Column>)) {
+    pub(super) fn write(&mut self, mut rows: RowsOfOneSeries, new_stacks: &[u32], sink: &mut dyn FnMut(Vec<Column>)) {
         rows.profiles.sort_by_key(|row| (row.time_ns, row.id));
         let scale = scale(&rows.values);
         self.start_series(&rows, scale.get());
@@ -135,7 +135,7 @@ impl SeriesWriter {
         labels.iter().zip(rows).collect()
     }
 
-    fn start_series(&mut self, rows: &SeriesRows, scale: i64) {
+    fn start_series(&mut self, rows: &RowsOfOneSeries, scale: i64) {
         let series = &mut self.series;
         if let Some(rollups) = &mut self.service_rollups {
             rollups.start_series(series.labels.len() as u32, &rows.labels);
@@ -150,7 +150,13 @@ impl SeriesWriter {
         series.scale.push(scale);
     }
 
-    fn write_profile(&mut self, row: &ProfileRow, rows: &SeriesRows, scale: ExactDivisor, new_stacks: &[u32]) {
+    fn write_profile(
+        &mut self,
+        row: &ProfileRow,
+        rows: &RowsOfOneSeries,
+        scale: FastDivisorForMultiples,
+        new_stacks: &[u32],
+    ) {
         let range = row.samples_start as usize..row.samples_end as usize;
         let series = self.series.labels.len() as u32 - 1;
         let profile = self.profiles.rows.len() as u32;
@@ -197,7 +203,7 @@ impl Samples {
 
     /// Appends the span ids and trace ids of a profile's samples. Call this before appending the stacks of the same
     /// samples.
-    fn add_spans(&mut self, order: &[u64], rows: &SeriesRows) {
+    fn add_spans(&mut self, order: &[u64], rows: &RowsOfOneSeries) {
         let before = self.stack.len();
         if !rows.spans.is_empty() || !self.span.is_empty() {
             self.span.resize(before, 0);
@@ -310,8 +316,8 @@ fn labels_column(series: &[Labels]) -> Column {
 }
 
 /// Returns the greatest common divisor of all values, at least 1. Values are stored divided by it, which makes them smaller without loss.
-fn scale(values: &[i64]) -> ExactDivisor {
-    ExactDivisor::new(common_divisor(values.iter().copied()))
+fn scale(values: &[i64]) -> FastDivisorForMultiples {
+    FastDivisorForMultiples::new(common_divisor(values.iter().copied()))
 }
 
 #[cfg(test)]

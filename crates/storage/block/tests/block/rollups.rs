@@ -149,7 +149,8 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
         }
         vec![rows]
     };
-    let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_range_sums(), over_two_days());
+    let long =
+        finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_multi_hour_sample_sums(), over_two_days());
     let long = store(&long.files).await;
     let short = store(&with_rollups(over_two_days()).files).await;
     let long = open(&long).await.unwrap();

@@ -7,7 +7,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, block_folder, write_block};
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesRows};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::Mapping;
@@ -91,8 +91,8 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
     (Arc::new(table.snapshot()), stacks)
 }
 
-fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &mut StdRng) -> SeriesRows {
-    let mut rows = SeriesRows {
+fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &mut StdRng) -> RowsOfOneSeries {
+    let mut rows = RowsOfOneSeries {
         labels: Labels::from_pairs([
             ("service_name", service),
             ("pod", &format!("pod-{}", (number * 7) % shape.series)),
@@ -105,7 +105,7 @@ fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &m
                 },
             ),
         ]),
-        ..SeriesRows::default()
+        ..RowsOfOneSeries::default()
     };
     let scale = [1, 10_000_000, -3][number % 3];
     let with_spans = shape.spans && number.is_multiple_of(2);

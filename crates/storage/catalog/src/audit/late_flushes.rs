@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 
 use super::classify::AuditInput;
 use crate::inventory::StoredMeta;
@@ -37,7 +37,7 @@ impl CatalogStore {
 
 /// For a block that was uploaded too late to be committed, returns the log ranges that an ingester will flush again. These are the block's
 /// ranges that the catalog does not record as flushed yet. For any other block, the list is empty.
-fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<LogRange> {
+fn rows_to_flush_again(evidence: &AuditInput<'_>, meta: &BlockMeta) -> Vec<WriteAheadLogRange> {
     let state = evidence.state;
     let live = || evidence.state.blocks.values().map(Arc::as_ref);
     let is_in_time = state.can_commit_flushed_block(meta) && !live().any(|other| share_rows(meta, other));

@@ -44,7 +44,7 @@ fn state(version: u64, services: u16) -> CatalogState {
 }
 
 fn confirmed(state: CatalogState, at: Duration) -> ConfirmedState {
-    ConfirmedState::listed(state, DualClockInstant { monotonic: at, unix_ns: 0 })
+    ConfirmedState::listed(state, MonotonicAndWallTime { monotonic: at, unix_ns: 0 })
 }
 
 fn cache_of_tenants(cached_tenants_max: usize) -> Cache {

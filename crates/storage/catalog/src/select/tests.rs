@@ -1,6 +1,6 @@
 //! Tests of the selection, with blocks written in a short text notation.
 
-use flamelake_block::meta::LogRange;
+use flamelake_block::meta::WriteAheadLogRange;
 use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 use proptest::prelude::*;
@@ -23,7 +23,7 @@ fn block(text: &str) -> Arc<BlockMeta> {
     let meta = serde_json::json!({
         "version": 1, "ulid": id(number(own)), "tenant": "t", "min_time_ns": 0, "max_time_ns": 1, "bytes": 1,
         "level": u32::from(!sources.is_empty()), "sources": sources, "partitions": [], "files": [],
-        "log_ranges": [LogRange::new(LOG, number(from), number(to))],
+        "log_ranges": [WriteAheadLogRange::new(LOG, number(from), number(to))],
     });
     Arc::new(serde_json::from_value(meta).unwrap())
 }
@@ -208,7 +208,7 @@ proptest! {
             let first = Arc::clone(&live[usize::from(first) % live.len()]);
             let same = live.iter().filter(|meta| meta.shard == first.shard).enumerate();
             let sources: Vec<_> = same.filter(|(at, meta)| others >> at & 1 == 1 || **meta == first).map(|(_, meta)| Arc::clone(meta)).collect();
-            let ranges: Vec<LogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
+            let ranges: Vec<WriteAheadLogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
             let results = first.shard.split(more).map(|shard| {
                 next += 1;
                 let sources = sources.iter().map(|meta| meta.ulid).collect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_catalog::{
     CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit, GarbageCollectionReport, InvalidCommit,
     Ulid,
@@ -36,7 +36,7 @@ fn faulty_bucket() -> (Bucket, StorageFaults) {
 }
 
 fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {
-    let ranges = vec![serde_json::to_value(LogRange::new(LOG, from, to)).unwrap()];
+    let ranges = vec![serde_json::to_value(WriteAheadLogRange::new(LOG, from, to)).unwrap()];
     let meta = serde_json::json!({
         "version": 1, "ulid": ulid, "tenant": "t", "min_time_ns": from, "max_time_ns": to, "bytes": 0, "level": 0,
         "log_ranges": ranges, "sources": [], "partitions": [], "files": [],
@@ -247,7 +247,7 @@ async fn what_no_block_holds_is_noted_as_lost() {
     bucket.delete(&format!("tenants/t/blocks/{}/block.json", third.ulid)).await.unwrap();
     for _ in 0..2 {
         let state = store_on(&bucket, SystemClock::shared()).load(&tenant()).await.unwrap();
-        assert_eq!(state.lost, [LogRange::new(LOG, 2, 3)]);
+        assert_eq!(state.lost, [WriteAheadLogRange::new(LOG, 2, 3)]);
         assert_eq!((state.blocks.len(), state.last_flushed_segment(LOG)), (5, 6));
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_block::meta::{BlockMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, StoredCommit, Ulid};
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -23,7 +23,7 @@ fn tenant() -> TenantId {
     TenantId::parse("t").unwrap()
 }
 
-fn block(ulid: Ulid, ranges: &[LogRange]) -> Arc<BlockMeta> {
+fn block(ulid: Ulid, ranges: &[WriteAheadLogRange]) -> Arc<BlockMeta> {
     let meta = serde_json::json!({
         "version": 1, "ulid": ulid, "tenant": "t", "min_time_ns": 0, "max_time_ns": 1, "bytes": 1, "level": 0,
         "log_ranges": ranges, "sources": [], "partitions": [], "files": [],
@@ -50,7 +50,7 @@ async fn flusher(catalog: CatalogStore, mut random: StdRng) {
         if from >= to {
             continue;
         }
-        let range = LogRange::new(LOG, from, to);
+        let range = WriteAheadLogRange::new(LOG, from, to);
         let covered = BTreeMap::from([(LOG.to_owned(), (from, to))]);
         let commit = Commit { add: vec![block(catalog.next_block_id(&state), &[range])], covered, ..Commit::default() };
         for _ in 0..random.random_range(1..3) {
@@ -70,7 +70,7 @@ async fn compactor(catalog: CatalogStore, mut random: StdRng) {
         if sources.len() < 2 {
             continue;
         }
-        let ranges: Vec<LogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
+        let ranges: Vec<WriteAheadLogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
         let remove = sources.iter().map(|meta| meta.ulid).collect();
         let commit = Commit { add: vec![block(catalog.next_block_id(&state), &ranges)], remove, ..Commit::default() };
         let _ = catalog.commit(&tenant(), commit).await;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_block::meta::{BlockMeta, FileMeta, LogRange};
+use flamelake_block::meta::{BlockMeta, FileMeta, WriteAheadLogRange};
 use flamelake_catalog::{
-    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit, GarbageCollectionReport,
-    GracePeriodCondition, ReasonToKeepUnlistedBlock, RemovalReason, Ulid,
+    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, CleanupReason, Commit, GarbageCollectionReport,
+    ReasonToKeepUnlistedBlock, RemovalReason, Ulid,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -83,7 +83,7 @@ impl Installation {
             max_time_ns: 1,
             bytes: 1,
             level: u32::from(!sources.is_empty()),
-            log_ranges: vec![LogRange::new(LOG, from, to)].into(),
+            log_ranges: vec![WriteAheadLogRange::new(LOG, from, to)].into(),
             sources: sources.to_vec(),
             files: vec![table],
             ..BlockMeta::default()
@@ -327,8 +327,11 @@ async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtim
     let block = Ulid::from_parts(1, 1);
     let observe = async |old: &Installation, is_expired: bool| {
         let seen = is_expired.then_some((block, false)).into_iter().collect();
-        let waits =
-            old.catalog.advance_grace_periods(&tenant(), GracePeriodCondition::Expired, seen, 2 * DAY).await.unwrap();
+        let waits = old
+            .catalog
+            .advance_grace_periods_before_cleanup(&tenant(), CleanupReason::Expired, seen, 2 * DAY)
+            .await
+            .unwrap();
         waits.get(&block).map(|wait| wait.elapsed())
     };
     assert_eq!(observe(&old, true).await, Some(Duration::ZERO));
@@ -409,7 +412,7 @@ async fn empty_folders_are_no_blocks() {
 async fn a_repair_says_that_marks_were_lost() {
     let mut installation = Installation::after_days(2).await;
     let mark = installation.catalog.new_unflushed_log_marker(LOG);
-    installation.commit(Commit::for_unflushed_log_markers(std::slice::from_ref(&mark), &[])).await;
+    installation.commit(Commit::for_markers_of_unflushed_rows(std::slice::from_ref(&mark), &[])).await;
     for _ in 0..4 {
         installation.flush().await;
     }
@@ -427,8 +430,9 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     for has_later_commit in [false, true] {
         let installation = Installation::new();
         installation.flush().await;
-        let [lost, kept] = ["lost/1", "kept/1"]
-            .map(|log| Commit::for_unflushed_log_markers(&[installation.catalog.new_unflushed_log_marker(log)], &[]));
+        let [lost, kept] = ["lost/1", "kept/1"].map(|log| {
+            Commit::for_markers_of_unflushed_rows(&[installation.catalog.new_unflushed_log_marker(log)], &[])
+        });
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);

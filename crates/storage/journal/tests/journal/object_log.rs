@@ -7,7 +7,7 @@ use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
 use flamelake_journal::{
-    JournalError, JournalMetrics, LogId, LogStore, ObjectLogStore, StoredLogReader, WriteAheadLogSegment,
+    BucketLogStore, JournalError, JournalMetrics, LogId, LogStore, StoredLogReader, WriteAheadLogSegment,
     open_replayable_logs, suite,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -20,7 +20,7 @@ use prometheus::Registry;
 const KEEP: Duration = Duration::from_secs(30 * 24 * 3600);
 
 fn store_on(bucket: &Bucket, clock: SharedClock) -> Arc<dyn LogStore> {
-    Arc::new(ObjectLogStore::new(bucket.clone(), KEEP, clock, JournalMetrics::register(&Registry::new())))
+    Arc::new(BucketLogStore::new(bucket.clone(), KEEP, clock, JournalMetrics::register(&Registry::new())))
 }
 
 fn faulty_bucket() -> (Bucket, StorageFaults) {

@@ -35,25 +35,25 @@ const ATTEMPTS_MAX: usize = 8;
 /// Each writer first stores its bytes in a temporary object. In the methods, `name` is the key to create, and `holder` is the key of a
 /// writer's temporary object.
 #[async_trait]
-pub trait PutIfAbsentArbiter: fmt::Debug + Send + Sync {
+pub trait ConcurrentWriteArbiter: fmt::Debug + Send + Sync {
     /// Grants the right to create the key `name` to the writer whose temporary object is `holder`, unless another writer has that right
     /// already. Returns the key of the winner's temporary object. After an error, the right may or may not have been granted.
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError>;
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError>;
 
     /// Withdraws the right to create the key `name`, if it belongs to the writer whose temporary object is `holder`.
-    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError>;
+    async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError>;
 
     /// Lists every key that a writer currently has the right to create. Each is paired with the key of that writer's temporary object.
-    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError>;
+    async fn bindings(&self) -> Result<Vec<(String, String)>, ConcurrentWriteArbiterError>;
 }
 
 /// An error of the external service that decides between concurrent writers of an object.
-pub type PutIfAbsentArbiterError = Box<dyn Error + Send + Sync>;
+pub type ConcurrentWriteArbiterError = Box<dyn Error + Send + Sync>;
 
 impl Bucket {
     pub(crate) async fn create_by_arbiter(
         &self,
-        arbiter: &dyn PutIfAbsentArbiter,
+        arbiter: &dyn ConcurrentWriteArbiter,
         key: &str,
         bytes: Bytes,
     ) -> Result<PutOutcome, StorageError> {
@@ -117,8 +117,8 @@ impl Bucket {
     }
 
     /// Cleans up once the object `key` exists. It tells the arbiter to forget which writer won the key, and deletes that writer's temporary
-    /// object `holder`. If this fails, [`clean_up_unfinished_creates`](Self::clean_up_unfinished_creates) does it later.
-    async fn release_and_clean_up(&self, arbiter: &dyn PutIfAbsentArbiter, key: &str, holder: &str) {
+    /// object `holder`. If this fails, [`clean_up_after_interrupted_puts`](Self::clean_up_after_interrupted_puts) does it later.
+    async fn release_and_clean_up(&self, arbiter: &dyn ConcurrentWriteArbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
             Ok(()) => self.delete_staged(holder).await,
             Err(error) => tracing::debug!(
@@ -149,7 +149,7 @@ impl Bucket {
     /// It releases the keys that the arbiter still reserves although their objects exist. It also deletes the writers' temporary objects
     /// that are older than `staged_object_min_age`. Returns the number of released keys and the number of deleted objects.
     #[boxed]
-    pub async fn clean_up_unfinished_creates(
+    pub async fn clean_up_after_interrupted_puts(
         &self,
         staged_object_min_age: Duration,
     ) -> Result<(usize, usize), StorageError> {
@@ -175,6 +175,6 @@ impl Bucket {
     }
 }
 
-fn undecided(key: &str, source: PutIfAbsentArbiterError) -> StorageError {
+fn undecided(key: &str, source: ConcurrentWriteArbiterError) -> StorageError {
     StorageError::Undecided { key: key.to_owned(), source }
 }

@@ -12,10 +12,10 @@ use flamelake_config::Secret;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::suite::{self, StoreWithoutConditionalCreate};
 use flamelake_object_storage::{
-    Bucket, BucketDependencies, PutIfAbsentArbiter, PutIfAbsentArbiterError, PutOutcome, RetryPolicy, S3Config,
+    Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError, PutOutcome, RetryPolicy, S3Config,
     StorageConfig,
 };
-use flamelake_ring::{EtcdConfig, EtcdNameClaimRegistry, RingConfig};
+use flamelake_ring::{EtcdConfig, EtcdFirstWriterWinsRegistry, RingConfig};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::EtcdProcess;
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
@@ -30,12 +30,12 @@ const NAME: &str = "log/a/1";
 struct MemoryArbiter(Mutex<BTreeMap<String, String>>);
 
 #[async_trait]
-impl PutIfAbsentArbiter for MemoryArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
+impl ConcurrentWriteArbiter for MemoryArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError> {
         Ok(self.0.lock().entry(name.to_owned()).or_insert_with(|| holder.to_owned()).clone())
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
+    async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError> {
         let mut names = self.0.lock();
         if names.get(name).is_some_and(|bound| bound == holder) {
             names.remove(name);
@@ -43,7 +43,7 @@ impl PutIfAbsentArbiter for MemoryArbiter {
         Ok(())
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
+    async fn bindings(&self) -> Result<Vec<(String, String)>, ConcurrentWriteArbiterError> {
         Ok(self.0.lock().iter().map(|(name, holder)| (name.clone(), holder.clone())).collect())
     }
 }
@@ -85,16 +85,16 @@ impl StallingArbiter {
 }
 
 #[async_trait]
-impl PutIfAbsentArbiter for StallingArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
+impl ConcurrentWriteArbiter for StallingArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError> {
         self.around(self.names.bind(name, holder)).await
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
+    async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError> {
         self.around(self.names.release(name, holder)).await
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
+    async fn bindings(&self) -> Result<Vec<(String, String)>, ConcurrentWriteArbiterError> {
         self.names.bindings().await
     }
 }
@@ -138,7 +138,7 @@ impl World {
         let bucket = self.process(Stall::None, Duration::ZERO);
         // Object timestamps are in milliseconds of the system clock. After this pause, all objects are older than now.
         std::thread::sleep(Duration::from_millis(2));
-        bucket.clean_up_unfinished_creates(Duration::ZERO).await.unwrap();
+        bucket.clean_up_after_interrupted_puts(Duration::ZERO).await.unwrap();
         let left: Vec<String> = bucket.list("").await.unwrap().into_iter().map(|entry| entry.key).collect();
         assert_eq!(left, [NAME], "{context:?}");
         assert!(self.names.0.lock().is_empty(), "{context:?}");
@@ -221,27 +221,27 @@ async fn a_name_bound_to_bytes_that_are_gone_is_free() {
 
 /// The etcd arbiter, as the server uses it.
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNameClaimRegistry);
+struct EtcdArbiter(EtcdFirstWriterWinsRegistry);
 
 #[async_trait]
-impl PutIfAbsentArbiter for EtcdArbiter {
-    async fn bind(&self, name: &str, holder: &str) -> Result<String, PutIfAbsentArbiterError> {
+impl ConcurrentWriteArbiter for EtcdArbiter {
+    async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError> {
         Ok(self.0.claim_name_and_return_winner(name, holder).await?)
     }
 
-    async fn release(&self, name: &str, holder: &str) -> Result<(), PutIfAbsentArbiterError> {
+    async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError> {
         Ok(self.0.release_name(name, holder).await?)
     }
 
-    async fn bindings(&self) -> Result<Vec<(String, String)>, PutIfAbsentArbiterError> {
+    async fn bindings(&self) -> Result<Vec<(String, String)>, ConcurrentWriteArbiterError> {
         Ok(self.0.list_names_and_claimants().await?)
     }
 }
 
-fn names(etcd: &EtcdProcess) -> Arc<dyn PutIfAbsentArbiter> {
+fn names(etcd: &EtcdProcess) -> Arc<dyn ConcurrentWriteArbiter> {
     let etcd = EtcdConfig { endpoints: vec![etcd.endpoint()], ..EtcdConfig::default() };
     let config = RingConfig { etcd, ..RingConfig::default() };
-    Arc::new(EtcdArbiter(EtcdNameClaimRegistry::new(&config, SystemClock::shared()).unwrap()))
+    Arc::new(EtcdArbiter(EtcdFirstWriterWinsRegistry::new(&config, SystemClock::shared()).unwrap()))
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {
@@ -284,5 +284,5 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
         assert!(winners.is_empty() || winners == [stored[0]], "round {round}: {winners:?}, {} is stored", stored[0]);
     }
     assert!(processes[0].list("arbiter/").await.unwrap().is_empty());
-    assert_eq!(processes[0].clean_up_unfinished_creates(Duration::ZERO).await.unwrap(), (0, 0), "no name is left");
+    assert_eq!(processes[0].clean_up_after_interrupted_puts(Duration::ZERO).await.unwrap(), (0, 0), "no name is left");
 }

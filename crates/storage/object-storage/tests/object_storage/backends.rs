@@ -126,11 +126,11 @@ async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
 fn small_gaps_count_as_transferred_except_on_a_disk() {
     let dir = tempfile::tempdir().unwrap();
     let ranges = [0..10, 90..100, 9_000_000..9_000_005];
-    assert_eq!(Bucket::in_memory().bytes_fetched_for_ranges(&ranges), 105);
+    assert_eq!(Bucket::in_memory().bytes_needed_to_fetch_ranges(&ranges), 105);
     assert_eq!(
         Bucket::open_filesystem(dir.path(), "", BucketDependencies::default())
             .unwrap()
-            .bytes_fetched_for_ranges(&ranges),
+            .bytes_needed_to_fetch_ranges(&ranges),
         25
     );
 }

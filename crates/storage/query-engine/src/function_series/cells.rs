@@ -2,8 +2,8 @@
 //! group).
 
 use flamelake_model::function_series::{
-    AllFunctionsTotalPoint, AllFunctionsTotalSeries, FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector,
-    FunctionSeriesResult, FunctionTimeSeries,
+    AllFunctionsTotalSeries, FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector, FunctionSeriesResult,
+    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::top_k::FunctionSumCalculator;
@@ -184,7 +184,7 @@ impl FunctionSeriesBuilder {
             group: group.clone(),
             points: points
                 .into_iter()
-                .map(|(bucket, value)| AllFunctionsTotalPoint { timestamp: grid.timestamp(bucket), value })
+                .map(|(bucket, value)| TotalOfAllFunctionsAtTime { timestamp: grid.timestamp(bucket), value })
                 .collect(),
         };
         let points = points.into_iter().filter(|(_, points)| !points.is_empty());

@@ -46,7 +46,7 @@ impl FilteredExport<'_> {
         let mut path = Vec::new();
         for (labels, group) in self.groups() {
             let marks: Vec<u32> =
-                labels.iter().map(|(name, value)| builder.intern_label_location(name, value)).collect();
+                labels.iter().map(|(name, value)| builder.intern_placeholder_location_for_label(name, value)).collect();
             let sums = StackSums::new(symbols.stack_count());
             let mut sums = sum_stacks(source, &group, series_filter, filter, sums, false, stats).await?.into_parts();
             sums.retain(|(stack, _)| tree.function_node(*stack) != 0 && site.accepts_stack(&tree, *stack));

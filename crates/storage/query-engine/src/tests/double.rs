@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange, SeriesRows};
+use flamelake_model::rows::{
+    OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch, SeriesLabelsAndTimeRange,
+};
 use flamelake_model::{Labels, ProfileId, TimestampNs, label_name};
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource};
@@ -162,7 +164,7 @@ impl SymbolSource for Symbols {
 struct Partition {
     info: PartitionInfo,
     entries: Arc<[SeriesLabelsAndTimeRange]>,
-    series: Vec<SeriesRows>,
+    series: Vec<RowsOfOneSeries>,
     symbols: Arc<Symbols>,
 }
 
@@ -189,10 +191,10 @@ fn partition(part: u32, service: &str, profiles: &[&TestProfile]) -> Partition {
     for profile in profiles {
         by_labels.entry(profile.labels.clone()).or_default().push(profile);
     }
-    let series: Vec<SeriesRows> =
+    let series: Vec<RowsOfOneSeries> =
         by_labels.into_iter().map(|(labels, list)| rows(labels, list, &mut symbols)).collect();
     let time = |row: &ProfileRow| TimestampNs(row.time_ns);
-    let entry = |rows: &SeriesRows| SeriesLabelsAndTimeRange {
+    let entry = |rows: &RowsOfOneSeries| SeriesLabelsAndTimeRange {
         labels: rows.labels.clone(),
         min_time: rows.profiles.iter().map(time).min().unwrap(),
         max_time: rows.profiles.iter().map(time).max().unwrap(),
@@ -214,9 +216,9 @@ fn partition(part: u32, service: &str, profiles: &[&TestProfile]) -> Partition {
     Partition { info, entries, series, symbols: Arc::new(symbols) }
 }
 
-fn rows(labels: Labels, mut profiles: Vec<&TestProfile>, symbols: &mut Symbols) -> SeriesRows {
+fn rows(labels: Labels, mut profiles: Vec<&TestProfile>, symbols: &mut Symbols) -> RowsOfOneSeries {
     profiles.sort_by_key(|profile| (profile.time_ns, profile.id));
-    let mut rows = SeriesRows { labels, ..SeriesRows::default() };
+    let mut rows = RowsOfOneSeries { labels, ..RowsOfOneSeries::default() };
     for profile in profiles {
         let start = rows.stacks.len() as u32;
         for sample in &profile.samples {

@@ -1,7 +1,7 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
 use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
-use flamelake_pprof::{ExpectedTruncationResult, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
+use flamelake_pprof::{FlameGraphTruncationSummary, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
 
 use super::*;
 
@@ -40,7 +40,7 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
 }
 
 fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopKTree<1>>) -> Vec<u8> {
-    let shown = top_k.map(|top_k| top_k.to_visible_call_paths().unwrap().into());
+    let shown = top_k.map(|top_k| top_k.call_paths_in_flame_graph().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
     match ask(source, &query).result {
@@ -67,10 +67,10 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     }
 }
 
-fn expected(top_k: &GlobalTopKTree<1>) -> ExpectedTruncationResult {
-    ExpectedTruncationResult {
-        total: top_k.total(),
-        threshold: top_k.smallest_shown_total(),
+fn expected(top_k: &GlobalTopKTree<1>) -> FlameGraphTruncationSummary {
+    FlameGraphTruncationSummary {
+        total: top_k.sum_of_all_values(),
+        threshold: top_k.smallest_total_in_flame_graph(),
         nodes: top_k.node_count(),
     }
 }
@@ -88,7 +88,7 @@ proptest! {
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
         let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&top_k).filter(|_| at >= old))));
-        prop_assert!(cut.try_finish_truncation(expected(&top_k)));
+        prop_assert!(cut.try_truncate_like_flame_graph(expected(&top_k)));
         prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
     }
 
@@ -101,7 +101,7 @@ proptest! {
         // The export can differ from the flame graph of the first round in two ways: flame graphs omit negative values, and a new sample
         // can arrive between the two rounds.
         let top_k = top_k(if is_negative { &after } else { &before }, &filter, 3);
-        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).try_finish_truncation(expected(&top_k)));
+        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).try_truncate_like_flame_graph(expected(&top_k)));
     }
 
     #[test]

@@ -68,7 +68,7 @@ impl std::fmt::Debug for StackFilterLocationMatcher<'_> {
 
 impl<'a> StackFilterLocationMatcher<'a> {
     /// Estimated working memory per stack, over all steps of a filter.
-    pub const WORKING_BYTES_PER_STACK: usize = 64;
+    pub const SCRATCH_MEMORY_BYTES_PER_STACK: usize = 64;
 
     /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetailLevel::Locations).
     pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service_name: &'a str) -> Self {
@@ -83,7 +83,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
             symbols,
             filter,
             service: service_name,
-            needs_origins: filter.needs_code_origins(),
+            needs_origins: filter.needs_own_vs_library_classification(),
             given,
             stacks,
             locations: Vec::new(),
@@ -172,7 +172,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
         for (action, frames) in &self.filter.rules {
             focus_rules += u32::from(*action == StackRuleAction::Focus);
             flags |= match action {
-                StackRuleAction::PruneFrom if frames.matches_for_pruning(symbol, origin) => PRUNES,
+                StackRuleAction::PruneFrom if frames.matches_ignoring_argument_list(symbol, origin) => PRUNES,
                 StackRuleAction::PruneFrom | StackRuleAction::AsOwn | StackRuleAction::AsLibrary => 0,
                 _ if !frames.matches(symbol, origin) => 0,
                 StackRuleAction::Focus => 1 << (focus_rules - 1),

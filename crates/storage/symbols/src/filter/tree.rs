@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_model::package::FunctionSymbol;
-use flamelake_model::stack_filter::{FrameGranularity, FramePosition};
+use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
 use flamelake_model::top_k::CallTrie;
 use foldhash::fast::RandomState;
 
@@ -69,7 +69,7 @@ impl FilteredSymbols {
 
     /// Like [`new`](Self::new), but maps all stacks that pass the filter to the same unnamed node. That is enough to
     /// compute totals, and reads no names.
-    pub fn without_function_names(matcher: &StackFilterLocationMatcher<'_>) -> Self {
+    pub fn for_totals_only(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         let mut has_frames = vec![false; stacks.len()];
         for (at, &(parent, location)) in matcher.stacks.iter().enumerate().skip(1) {
@@ -150,20 +150,20 @@ impl<'a> Names<'a> {
             let view = symbols.function(frame.function);
             (view.name.into(), view.filename, view.start_line)
         };
-        let position = FramePosition { function: &name, file, start_line, line: frame.line.max(0), inlined: "" };
+        let position = SourceLineInFunction { function: &name, file, start_line, line: frame.line.max(0), inlined: "" };
         let id = self.push(match granularity {
             FrameGranularity::Package => FunctionSymbol { name: &name, file, binary: "" }.package().into_owned().into(),
             FrameGranularity::File => (if file.is_empty() { NO_FILE } else { file }).into(),
             FrameGranularity::Line if frame.line > 0 => format!("{name} {file}:{}", frame.line).into(),
             FrameGranularity::Line if !file.is_empty() => format!("{name} {file}").into(),
             FrameGranularity::Line | FrameGranularity::Function => name.clone(),
-            FrameGranularity::Position => position.to_frame_name().into(),
+            FrameGranularity::Position => position.encode_as_frame_name().into(),
         });
         match (granularity, inlined) {
             (FrameGranularity::Position, Some(callee)) => {
                 self.push(
-                    FramePosition { inlined: symbols.function(callee.function).name, ..position }
-                        .to_frame_name()
+                    SourceLineInFunction { inlined: symbols.function(callee.function).name, ..position }
+                        .encode_as_frame_name()
                         .into(),
                 );
             }

@@ -2,7 +2,7 @@
 
 use super::observations::{ProcessCost, ProfileSetCosts};
 use super::outcome::count_profiles_factor;
-use super::table::{ComparisonRowScope, ComparisonTable, OWN};
+use super::table::{ComparisonTable, OWN, TimeSliceOrProcess};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_count_with_noun;
 use crate::judge::noise::{Variance, WeightedLevels, quantile};
@@ -176,10 +176,10 @@ impl<'a> Noise<'a> {
         }
         let slices = self
             .work
-            .rows(function, by, ComparisonRowScope::Slice, usize::from(self.work.skips_warm_up))
+            .rows(function, by, TimeSliceOrProcess::Slice, usize::from(self.work.skips_warm_up))
             .unwrap_or_default();
         let processes =
-            self.work.rows(function, by, ComparisonRowScope::Process, 0).filter(|_| !self.are_runs).unwrap_or_default();
+            self.work.rows(function, by, TimeSliceOrProcess::Process, 0).filter(|_| !self.are_runs).unwrap_or_default();
         let relative = f64::midpoint(slices[0].mean(), slices[1].mean()).max(1e-100).powi(-2);
         let mut independent = Variance::from_slices(&slices);
         let [old_runs, new_runs] = self.sides.map(|side| side.processes.len());
@@ -200,7 +200,7 @@ impl<'a> Noise<'a> {
 
     /// Returns, for each side, the number of slices in which a function has any cost, and the number of all slices.
     fn count_seen(&self, rows: &[f64]) -> [(usize, usize); 2] {
-        let slices = |side: usize| self.work.table.positions_of(ComparisonRowScope::Slice(side));
+        let slices = |side: usize| self.work.table.positions_of(TimeSliceOrProcess::Slice(side));
         [0, 1].map(|side| (slices(side).filter(|at| rows[*at] > 0.0).count(), slices(side).count()))
     }
 
@@ -261,7 +261,7 @@ pub(super) fn explain_too_few(
     same_load: bool,
 ) -> Option<String> {
     let least = if same_load && sides.iter().all(|side| side.has_runs()) { RUNS_MIN } else { PROFILES_MIN };
-    let count = |side: usize| table.columns_of(ComparisonRowScope::Slice(side)).count();
+    let count = |side: usize| table.columns_of(TimeSliceOrProcess::Slice(side)).count();
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;
     Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
         few if few < least as u64 => {

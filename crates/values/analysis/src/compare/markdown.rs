@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_model::function_series::SelfOrTotal;
 
-use super::result::{Comparison, CostChangeAtEqualWork, FunctionCostChange, UntestedFunction};
+use super::result::{Comparison, CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest};
 use crate::amount::format_count_with_noun;
 use crate::finding::ReleaseVerdict;
 use crate::markup::{format_code, format_text, format_words};
@@ -29,8 +29,12 @@ impl Comparison {
         out.push_str(&self.write_footer(format_text));
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
-            for UntestedFunction { function, reason, same_work: CostChangeAtEqualWork { before, after, .. }, .. } in
-                &self.unjudged
+            for FunctionWithoutSignificanceTest {
+                function,
+                reason,
+                same_work: CostChangeAtEqualWork { before, after, .. },
+                ..
+            } in &self.unjudged
             {
                 let name = format_code(function);
                 let before = format_text(before);
@@ -69,7 +73,7 @@ impl Comparison {
         let changed = if self.changed_count == 0 { "None".to_owned() } else { self.changed_count.to_string() };
         let condition = match self.same_load {
             true => "for the same load",
-            false if self.is_uncorrected_for_traffic() => "as measured",
+            false if self.is_traffic_change_unknown() => "as measured",
             false => "for the same work",
         };
         format!("{changed} of {} functions changed their {cost} {condition}", self.tested)
@@ -81,7 +85,7 @@ impl Comparison {
     }
 
     fn write_footer(&self, quote: fn(&str) -> String) -> String {
-        let per = if self.per_profile { " per profile" } else { self.amount_scope_suffix() };
+        let per = if self.per_profile { " per profile" } else { self.per_profile_or_pod_suffix() };
         let [before, after] = [&self.baseline, &self.candidate]
             .map(|side| format!("{}{per} in {}", quote(&side.text), format_count_with_noun(side.profiles, "profile")));
         format!(
@@ -130,11 +134,11 @@ mod tests {
             same_work: same_work(before, after),
             ..FunctionCostChange::default()
         };
-        let rare = UntestedFunction {
+        let rare = FunctionWithoutSignificanceTest {
             function: "rare".to_owned(),
             reason: "it is rare".to_owned(),
             same_work: same_work(0.0, 0.001),
-            ..UntestedFunction::default()
+            ..FunctionWithoutSignificanceTest::default()
         };
         let side =
             |profiles, text: &str| ProfileSetTotals { profiles, text: text.to_owned(), ..ProfileSetTotals::default() };

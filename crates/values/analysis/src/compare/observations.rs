@@ -11,7 +11,7 @@ const PROCESSES_MAX: usize = 8;
 
 /// The properties of a comparison that follow from its request, before any profile is read.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct ComparisonContext {
+pub struct ComparisonParameters {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
     /// Whether the baseline and the candidate select different series, and not only different times. Costs are then compared per process,
@@ -28,7 +28,7 @@ pub struct ComparisonContext {
     pub other_comparisons: usize,
 }
 
-impl ComparisonContext {
+impl ComparisonParameters {
     /// Returns the value that most profilers record for one sample, in `unit`: for example 10 ms of CPU time.
     pub fn typical_value_per_sample(&self) -> f64 {
         self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })

@@ -1,7 +1,7 @@
 //! Decides whether a comparison passes a CI check that limits how much the cost may grow. The outcome is "slower", "not slower by more than
 //! the limit" or "cannot tell". Other code calls the check the *gate*, and its limit the *bound*.
 
-use super::result::{AmbiguousRequestCostGrowth, Comparison, CostGrowthUpperBound};
+use super::result::{Comparison, CostGrowthUpperBound, MoreRequestsOrSlowerCode};
 use crate::finding::ReleaseVerdict;
 use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
@@ -15,7 +15,7 @@ const ROUNDING: f64 = 1e-9;
 
 /// A growth in cost that exceeds what a CI check allows.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ExcessiveSlowdown<'a> {
+pub struct ExcessiveCostGrowth<'a> {
     /// The function that explains the growth. `None` if the total cost grew by more than is allowed, but no single function did.
     pub function: Option<&'a str>,
     /// The growth as a fraction of the baseline's total.
@@ -27,7 +27,7 @@ pub struct ExcessiveSlowdown<'a> {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum SlowdownCheckOutcome<'a> {
     /// The cost grew by more than is allowed. If there are enough profiles for a test, the growth is also statistically significant.
-    Slower(ExcessiveSlowdown<'a>),
+    Slower(ExcessiveCostGrowth<'a>),
     /// The cost did not grow by more than is allowed. The value is the upper end of the growth's confidence interval.
     NotSlower(f64),
     /// Cannot tell, because the profiles are so noisy that the growth's confidence interval reaches above the allowed growth.
@@ -41,7 +41,7 @@ pub enum SlowdownCheckOutcome<'a> {
     TooFew,
     /// Cannot tell: the cost of one kind of request grew evenly in all its functions. That may mean slower code, or only that there are
     /// more such requests.
-    InDoubt(&'a AmbiguousRequestCostGrowth),
+    InDoubt(&'a MoreRequestsOrSlowerCode),
     /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
 }
@@ -90,16 +90,17 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
 impl Comparison {
     /// Returns the first regression that adds more than `max_growth_fraction` of the baseline's total cost, if any. It checks the functions
     /// first. If the baseline and the candidate had the same load, it then checks the growth of the total cost too.
-    pub fn find_cost_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveSlowdown<'_>> {
+    pub fn find_cost_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveCostGrowth<'_>> {
         let functions: Vec<(&String, f64)> = match &self.regressions {
             Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
             None => self.list_growth_of_older_server(),
         };
-        let functions = functions.into_iter().map(|(name, growth)| ExcessiveSlowdown { function: Some(name), growth });
+        let functions =
+            functions.into_iter().map(|(name, growth)| ExcessiveCostGrowth { function: Some(name), growth });
         // Under the same load, also check the total cost. A program can be too slow overall although no single function grew by more than
         // `max_growth_fraction`.
         let total = self.total_change.filter(|_| self.total_changed || self.same_load && self.tested == 0);
-        let total = total.map(|growth| ExcessiveSlowdown { function: None, growth });
+        let total = total.map(|growth| ExcessiveCostGrowth { function: None, growth });
         functions.chain(total).find(|failure| failure.growth > max_growth_fraction + ROUNDING)
     }
 
@@ -148,7 +149,7 @@ impl Comparison {
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
         let outcome = match self.check_cost_growth_limit(max_growth_fraction) {
-            SlowdownCheckOutcome::Slower(ExcessiveSlowdown { function, growth }) => {
+            SlowdownCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what = function.map_or_else(
                     || "the total grew by".to_owned(),

@@ -102,7 +102,7 @@ pub struct FunctionCostChange {
 /// A function that could not be tested because there are too few profiles.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "UntestedFunction")]
-pub struct UntestedFunction {
+pub struct FunctionWithoutSignificanceTest {
     /// Name of the function.
     pub function: String,
     /// The function's share of the baseline's total.
@@ -157,7 +157,7 @@ pub struct CostlierFunctionWithoutRegression {
 /// A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Doubt")]
-pub struct AmbiguousRequestCostGrowth {
+pub struct MoreRequestsOrSlowerCode {
     /// The function that handles these requests.
     pub function: String,
     /// The additional cost of this kind of request, as a fraction of the baseline's total cost. Growth that the other requests show too is
@@ -187,7 +187,7 @@ pub struct CostGrowthUpperBound {
 /// costs all changed by the same factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WorkChange")]
-pub struct EstimatedRequestCountChange {
+pub struct TrafficChangeInferredFromCosts {
     /// The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
@@ -253,7 +253,7 @@ pub struct Comparison {
     pub same_work_change: Option<f64>,
     /// The estimated change in the number of requests or jobs, with its confidence interval. `None` if the profiles do not support an
     /// estimate, or if `same_load` is set.
-    pub work: Option<EstimatedRequestCountChange>,
+    pub work: Option<TrafficChangeInferredFromCosts>,
     /// How much of `same_work_change` is confirmed: the part that comes from functions whose change is statistically significant.
     pub confirmed_change: Option<f64>,
     /// The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
@@ -271,7 +271,7 @@ pub struct Comparison {
     /// or a burst.
     pub uncertain: Vec<FunctionCostChange>,
     /// The functions that could not be tested, largest difference first, truncated to the limit.
-    pub unjudged: Vec<UntestedFunction>,
+    pub unjudged: Vec<FunctionWithoutSignificanceTest>,
     /// Number of functions that could not be tested, before truncation.
     pub unjudged_count: usize,
     /// Number of functions that were skipped because they cost too little.
@@ -284,7 +284,7 @@ pub struct Comparison {
     /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
     pub excused: Vec<CostlierFunctionWithoutRegression>,
     /// The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests.
-    pub doubt: Option<AmbiguousRequestCostGrowth>,
+    pub doubt: Option<MoreRequestsOrSlowerCode>,
     /// The largest growth that is not a proven regression, if it is worth mentioning.
     pub suspicion: Option<SuspectedRegression>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.

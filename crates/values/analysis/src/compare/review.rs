@@ -10,14 +10,14 @@ use std::ops::Range;
 use flamelake_model::function_series::SelfOrTotal;
 
 use super::function_tests::{FunctionTest, FunctionTests, PROFILES_MIN};
-use super::observations::ComparisonContext;
+use super::observations::ComparisonParameters;
 use super::order;
 use super::result::{
     Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, RegressedFunction, RegressionVerdict,
     SuspectedRegression,
 };
 use super::summary::WORK_NOTED;
-use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL, position};
+use super::table::{ComparisonTable, OWN, TOTAL, TimeSliceOrProcess, position};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_aggregated_value;
 use crate::finding::ReleaseVerdict;
@@ -44,7 +44,7 @@ const SUSPECT_SHARE: f64 = 0.5;
 
 /// Whether the comparison can give a pass or fail verdict on a release. That requires two versions of a service, each with enough seconds
 /// of profiles. The minimum is the same as in the server's background search for regressions.
-pub(super) fn is_release(found: &Comparison, setup: &ComparisonContext) -> bool {
+pub(super) fn is_release(found: &Comparison, setup: &ComparisonParameters) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
@@ -59,7 +59,7 @@ pub(super) fn prepare_contrast<'a>(
     has_history: bool,
 ) -> Contrast<'a> {
     let mut slices: Vec<_> =
-        table.columns_of(ComparisonRowScope::History).chain(table.columns_of(ComparisonRowScope::Slice(0))).collect();
+        table.columns_of(TimeSliceOrProcess::History).chain(table.columns_of(TimeSliceOrProcess::Slice(0))).collect();
     // Drop the first time slice, because a process that is warming up does not show the usual mix of requests.
     slices.drain(..usize::from(slices.len() > PROFILES_MIN));
     let history = CostHistory::from_runs([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
@@ -276,7 +276,11 @@ impl<'a> Review<'a, '_> {
     }
 
     fn format_amount(&self, fraction: f64, found: &Comparison) -> String {
-        format!("{}{}", format_aggregated_value(fraction * self.whole, &found.value_unit), found.amount_scope_suffix())
+        format!(
+            "{}{}",
+            format_aggregated_value(fraction * self.whole, &found.value_unit),
+            found.per_profile_or_pod_suffix()
+        )
     }
 
     fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdict> {

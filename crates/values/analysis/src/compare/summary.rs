@@ -5,10 +5,10 @@
 
 use flamelake_model::function_series::SelfOrTotal;
 
-use super::outcome::ExcessiveSlowdown;
+use super::outcome::ExcessiveCostGrowth;
 use super::result::{
-    Comparison, CostChangeAtEqualWork, EstimatedRequestCountChange, ProfileSetTotals, RegressedFunction,
-    RegressionVerdict, SuspectedRegression,
+    Comparison, CostChangeAtEqualWork, ProfileSetTotals, RegressedFunction, RegressionVerdict, SuspectedRegression,
+    TrafficChangeInferredFromCosts,
 };
 use crate::finding::ReleaseVerdict;
 use crate::judge::explanation::CostGrowthExplanation;
@@ -73,7 +73,7 @@ impl Comparison {
 
         let opening = match (&doubt, self.same_load) {
             (Some(_), _) => "Apart from that",
-            _ if self.is_uncorrected_for_traffic() => "As measured",
+            _ if self.is_traffic_change_unknown() => "As measured",
             (None, true) => "For the same load",
             (None, false) => "For the same work",
         };
@@ -100,7 +100,7 @@ impl Comparison {
 
     /// Whether the listed costs are raw measurements. That is so if the change in traffic is unknown, so that the costs cannot be corrected
     /// for it.
-    pub fn is_uncorrected_for_traffic(&self) -> bool {
+    pub fn is_traffic_change_unknown(&self) -> bool {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
 
@@ -111,7 +111,7 @@ impl Comparison {
     }
 
     fn state_work(&self) -> Option<String> {
-        let interval = |work: EstimatedRequestCountChange| {
+        let interval = |work: TrafficChangeInferredFromCosts| {
             format!("{} to {}", format_percent_change(work.low), format_percent_change(work.high))
         };
         Some(match (self.work_change, self.work) {
@@ -134,7 +134,7 @@ impl Comparison {
         let caveat = match (is_tested, profiles_factor.map(f64::ceil)) {
             // The total cost has changed significantly too. That confirms the function's growth, so the sentence needs no caveat.
             _ if self.total_changed => String::new(),
-            _ if self.is_uncorrected_for_traffic() => " That is more work or slower code.".to_owned(),
+            _ if self.is_traffic_change_unknown() => " That is more work or slower code.".to_owned(),
             // There were too few profiles to test any function. The summary has a separate sentence about that, so no caveat is needed
             // here.
             (false, _) if self.tested == 0 => String::new(),
@@ -150,7 +150,7 @@ impl Comparison {
     /// Returns a sentence that explains why no regression is reported. It says either why the growth of a function in the summary does not
     /// count, or that no function grew clearly enough.
     fn state_pass(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
-        if self.is_uncorrected_for_traffic() {
+        if self.is_traffic_change_unknown() {
             return None;
         }
         let (named, _) = self.choose_named(self.confirmed());
@@ -173,7 +173,7 @@ impl Comparison {
 
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
-    pub fn find_blamed_function_mut(&mut self) -> Option<(&str, &mut CostGrowthExplanation)> {
+    pub fn find_main_regression_explanation_mut(&mut self) -> Option<(&str, &mut CostGrowthExplanation)> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
             (Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
@@ -206,7 +206,7 @@ impl Comparison {
     pub fn add_garbage_collection_note(&mut self, allocations: &Self) {
         let text = match (allocations.total_change, allocations.find_cost_growth_above(WORK_NOTED)) {
             (None, _) => return,
-            (_, Some(ExcessiveSlowdown { function, growth })) => {
+            (_, Some(ExcessiveCostGrowth { function, growth })) => {
                 let place = function.map(|name| format!(" in {:?}", name.replace('"', "'"))).unwrap_or_default();
                 format!("The collector has more to do because allocations grew by {}{place}.", format_percent(growth))
             }
@@ -220,7 +220,7 @@ impl Comparison {
 
     /// Returns the suffix that says what an amount refers to: ` per profile`, ` per pod` or ` for all pods`. It is empty if there is only
     /// one pod or profile.
-    pub fn amount_scope_suffix(&self) -> &'static str {
+    pub fn per_profile_or_pod_suffix(&self) -> &'static str {
         let sides = [&self.baseline, &self.candidate];
         if self.per_profile {
             if sides.iter().any(|side| side.profiles > 1) { " per profile" } else { "" }
@@ -263,7 +263,7 @@ impl Comparison {
         // Omit this sentence if the costs are untested or not corrected for traffic, and the summary already reports a suspected
         // regression. It would only name library functions, whereas the suspected regression names the application function that calls
         // them.
-        if self.suspicion.is_some() && (self.is_uncorrected_for_traffic() || self.tested == 0) {
+        if self.suspicion.is_some() && (self.is_traffic_change_unknown() || self.tested == 0) {
             return None;
         }
         if named.is_empty() && !(self.same_load && (self.total_changed || self.tested == 0)) {
@@ -288,7 +288,7 @@ impl Comparison {
                 quote(name),
                 change.format_relative_change(),
                 change.text,
-                self.amount_scope_suffix()
+                self.per_profile_or_pod_suffix()
             )
         };
         let list = named.iter().map(describe).collect::<Vec<_>>().join(", ");

@@ -33,7 +33,7 @@ pub(super) const TOTAL: usize = 1;
 /// Says which profiles one row of a [`ComparisonTable`] covers: one time slice or one process. The number in a variant is 0 for the
 /// baseline, and 1 for the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ComparisonRowScope {
+pub enum TimeSliceOrProcess {
     /// One time slice from before the baseline. Such slices show how the service normally varies, and are added oldest first.
     History,
     /// One time slice of the baseline (0) or of the candidate (1). Slices are added oldest first.
@@ -64,7 +64,7 @@ pub struct ComparisonTable {
     pub(super) totals: [f64; 2],
     /// One entry per time slice or process that has samples. An entry holds which slice or process it is, the sample counts per call path,
     /// and the summed running time of the processes in milliseconds.
-    pub(super) rows: Vec<(ComparisonRowScope, CostColumn, i64)>,
+    pub(super) rows: Vec<(TimeSliceOrProcess, CostColumn, i64)>,
     /// The name, the self cost and the cost including callees of each function. The last entry combines all functions of the garbage
     /// collector.
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
@@ -205,7 +205,7 @@ impl ComparisonTable {
 
     /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `total_process_uptime_ms` is the total running
     /// time of the processes in the row.
-    pub fn add_row(&mut self, row: ComparisonRowScope, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
+    pub fn add_row(&mut self, row: TimeSliceOrProcess, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
         let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
@@ -259,11 +259,11 @@ impl ComparisonTable {
         1.0 + branches.map(cost).sum::<f64>() / cost(0).max(f64::MIN_POSITIVE)
     }
 
-    pub(super) fn positions_of(&self, row: ComparisonRowScope) -> impl Iterator<Item = usize> {
+    pub(super) fn positions_of(&self, row: TimeSliceOrProcess) -> impl Iterator<Item = usize> {
         (0..self.rows.len()).filter(move |at| self.rows[*at].0 == row)
     }
 
-    pub(super) fn columns_of(&self, row: ComparisonRowScope) -> impl Iterator<Item = (&CostColumn, i64)> {
+    pub(super) fn columns_of(&self, row: TimeSliceOrProcess) -> impl Iterator<Item = (&CostColumn, i64)> {
         self.positions_of(row).map(|at| (&self.rows[at].1, self.rows[at].2))
     }
 }

@@ -226,8 +226,12 @@ fn what_has_too_few_profiles_is_not_judged() {
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
     let table = ComparisonTable::new(&Default::default(), 1.0);
-    let nothing =
-        super::compare_profile_sets([&ProfileSetCosts::default(); 2], &table, &ComparisonContext::default(), &OPTIONS);
+    let nothing = super::compare_profile_sets(
+        [&ProfileSetCosts::default(); 2],
+        &table,
+        &ComparisonParameters::default(),
+        &OPTIONS,
+    );
     let summary = "Neither side has profiles.".to_owned();
     let side = ProfileSetTotals { text: "0".to_owned(), ..ProfileSetTotals::default() };
     let baseline = side.clone();

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::package::is_script_file;
-use flamelake_model::stack_filter::FramePosition;
+use flamelake_model::stack_filter::SourceLineInFunction;
 
 use super::FunctionCostTable;
 use crate::amount::format_aggregated_value;
 use crate::cost::{SampleCost, SelfAndTotalCost};
 use crate::overview::FunctionWithHottestLine;
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
-use crate::report::{LineRow, SourceFileLine};
+use crate::report::{SourceFileLine, SourceLineCost};
 
 #[derive(Default)]
 struct LineCosts<'a> {
@@ -23,8 +23,8 @@ struct LineCosts<'a> {
 type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
 
 impl FunctionCostTable {
-    fn positions(&self) -> impl Iterator<Item = (FramePosition<'_>, &SelfAndTotalCost)> {
-        self.costs.iter().filter_map(|(name, costs)| Some((FramePosition::from_frame_name(name)?, costs)))
+    fn positions(&self) -> impl Iterator<Item = (SourceLineInFunction<'_>, &SelfAndTotalCost)> {
+        self.costs.iter().filter_map(|(name, costs)| Some((SourceLineInFunction::decode_from_frame_name(name)?, costs)))
     }
 
     fn by_function(&self) -> BTreeMap<&str, Lines<'_>> {
@@ -46,8 +46,8 @@ impl FunctionCostTable {
         &self,
         function: &str,
         total_cost: &AggregatedProfileValue,
-    ) -> (Vec<LineRow>, Option<QueryResultCaveat>) {
-        let row = |((file, line), of): ((&str, i64), LineCosts<'_>)| LineRow {
+    ) -> (Vec<SourceLineCost>, Option<QueryResultCaveat>) {
+        let row = |((file, line), of): ((&str, i64), LineCosts<'_>)| SourceLineCost {
             place: SourceFileLine { file: file.to_owned(), line },
             start_line: of.start_line,
             own: of.costs.own.with_share_of(total_cost),
@@ -63,7 +63,8 @@ impl FunctionCostTable {
         let has_moved = starts.iter().zip(starts.iter().skip(1)).any(|(one, next)| one.0 == next.0);
         let text =
             "The function begins at different lines in these profiles. If they are of several versions, select one.";
-        let rows: Vec<LineRow> = self.by_function().remove(function).unwrap_or_default().into_iter().map(row).collect();
+        let rows: Vec<SourceLineCost> =
+            self.by_function().remove(function).unwrap_or_default().into_iter().map(row).collect();
         // Profilers for scripting languages sometimes do not know the line of a sample, and record the function's first line instead. The
         // cost on that line is therefore unreliable, and gets a note.
         let at_start = rows

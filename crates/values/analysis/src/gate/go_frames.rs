@@ -54,7 +54,7 @@ pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>
 
 /// Returns a regular expression for each Go module whose benchmarks ran, which matches the functions of that module. With it, callers treat
 /// the benchmarked module as the user's code, even if it is a well-known library.
-pub fn list_benchmarked_module_patterns(runs: &[BenchmarkRun]) -> BTreeSet<String> {
+pub fn function_regexes_for_benchmarked_modules(runs: &[BenchmarkRun]) -> BTreeSet<String> {
     let benchmarks = runs.iter().flat_map(|run| list_benchmarks(&run.whole));
     let to_pattern = |benchmark: &str| {
         let parts = Vec::from_iter(package_of(benchmark).trim_end_matches("_test").split('/'));

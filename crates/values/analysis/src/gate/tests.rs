@@ -120,7 +120,7 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
         number_files(&runs)
     };
     let builds = ["base", "regexp"].map(as_logrus);
-    let patterns = Vec::from_iter(list_benchmarked_module_patterns(&builds[1]));
+    let patterns = Vec::from_iter(function_regexes_for_benchmarked_modules(&builds[1]));
     assert_eq!(patterns, ["^github[.]com/sirupsen/logrus(_test)?[./]"]);
     let filter = StackFilter::parse(&format_filter_term("as_own", &patterns[0])).unwrap();
     let is_own = |name: &&str| {

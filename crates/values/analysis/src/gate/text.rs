@@ -45,7 +45,7 @@ impl BenchmarkCheckReport {
     }
 
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
-    pub fn describe_files_and_unjudged_benchmarks(&self, quote_name: impl Fn(&str) -> String) -> Vec<String> {
+    pub fn describe_runs_and_uncompared_benchmarks(&self, quote_name: impl Fn(&str) -> String) -> Vec<String> {
         let [old, new] = self.files;
         let mut facts =
             vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
@@ -86,7 +86,7 @@ impl BenchmarkCheckReport {
         if heading.is_some() {
             out += &self.write_rows();
         }
-        let _ = writeln!(out, "{}\n", self.describe_files_and_unjudged_benchmarks(format_code).join(" "));
+        let _ = writeln!(out, "{}\n", self.describe_runs_and_uncompared_benchmarks(format_code).join(" "));
         if let Some(worst) = worst {
             if heading.is_some() {
                 let _ = writeln!(out, "#### {}\n", format_code(&worst.name));

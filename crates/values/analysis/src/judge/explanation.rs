@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
-use crate::report::{LineRow, SourceFileLine};
+use crate::report::{SourceFileLine, SourceLineCost};
 
 /// The likely cause of a function's growth.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -48,7 +48,7 @@ impl CostGrowthExplanation {
     }
 
     /// Sets `place` to the source line that is responsible for the growth. `lines` are the costs of the function's lines in the candidate.
-    pub fn choose_source_line(&mut self, lines: &[LineRow]) {
+    pub fn choose_source_line(&mut self, lines: &[SourceLineCost]) {
         // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
         if matches!(self.cause, Some(LanguageRuntimeActivity::GarbageCollection | LanguageRuntimeActivity::Compilation))
         {

@@ -1,6 +1,6 @@
 //! The resources, such as CPU time, that are checked for regressions or leaks, and the smallest change of each that is reported.
 
-use flamelake_model::is_snapshot_type;
+use flamelake_model::is_gauge_profile_type;
 
 use crate::kind::{is_same_measurement, most_common_profile_type};
 
@@ -44,7 +44,7 @@ impl MeasuredResource {
             () if is("alloc") => Some(Self::Allocations),
             () if is("memory") => Some(Self::Memory),
             () if is("goroutines") => Some(Self::Goroutines),
-            () => (unit == "bytes" && is_snapshot_type(profile_type)).then_some(Self::SampledMemory),
+            () => (unit == "bytes" && is_gauge_profile_type(profile_type)).then_some(Self::SampledMemory),
         }
     }
 

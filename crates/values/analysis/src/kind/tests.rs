@@ -127,12 +127,16 @@ fn one_of_two_equal_measurements_is_preferred() {
         (CPU, SAMPLES, [false, false]),
         (CPU, CPU, [false, false]),
     ] {
-        assert_eq!([is_preferred_duplicate(one, other), is_preferred_duplicate(other, one)], expected, "{one} {other}");
+        assert_eq!(
+            [is_better_source_of_measurement(one, other), is_better_source_of_measurement(other, one)],
+            expected,
+            "{one} {other}"
+        );
     }
     assert!(
-        is_related_measurement(CPU, SAMPLES)
-            && !is_related_measurement(CPU, OTLP_WALL)
-            && !is_related_measurement(GO_HEAP, GO_ALLOC)
+        is_same_or_similar_measurement(CPU, SAMPLES)
+            && !is_same_or_similar_measurement(CPU, OTLP_WALL)
+            && !is_same_or_similar_measurement(GO_HEAP, GO_ALLOC)
     );
 }
 

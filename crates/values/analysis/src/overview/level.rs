@@ -23,7 +23,7 @@ const GROWTH_MIN: f64 = 0.25;
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Deviation")]
-pub struct DeviationFromUsualLevel {
+pub struct DeviationFromTimeSeriesMedian {
     /// The start of the deviation's first time step, in Unix milliseconds.
     pub from_ms: i64,
     /// The end of the deviation's last time step, in Unix milliseconds.
@@ -36,7 +36,7 @@ pub struct DeviationFromUsualLevel {
 
 /// The usual value of a time series, and how much the series normally varies around it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct UsualTimeSeriesLevel {
+pub struct TimeSeriesMedianAndSpread {
     /// The median of the values of the time series.
     pub value: f64,
     spread: f64,
@@ -60,7 +60,7 @@ fn median(values: &[f64]) -> f64 {
     sorted[sorted.len() / 2]
 }
 
-impl UsualTimeSeriesLevel {
+impl TimeSeriesMedianAndSpread {
     /// Computes the usual level of `values`. Returns `None` if there are too few values.
     pub fn from_values(values: &[f64]) -> Option<Self> {
         let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
@@ -70,7 +70,12 @@ impl UsualTimeSeriesLevel {
 
     /// Lists the periods in which a series differs from this usual level, the largest difference first. Each of `points` is the start of a
     /// time step and the value in that step.
-    pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<DeviationFromUsualLevel> {
+    pub fn find_deviations(
+        self,
+        points: &[(i64, f64)],
+        step_ms: i64,
+        unit: &str,
+    ) -> Vec<DeviationFromTimeSeriesMedian> {
         let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change(unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
         let mut found = Vec::new();
@@ -81,14 +86,14 @@ impl UsualTimeSeriesLevel {
                 continue;
             }
             let value = run.iter().map(|(_, value)| value).sum::<f64>() / run.len() as f64;
-            found.push(DeviationFromUsualLevel {
+            found.push(DeviationFromTimeSeriesMedian {
                 from_ms: run[0].0,
                 until_ms: run[run.len() - 1].0 + step_ms,
                 value,
                 is_spike,
             });
         }
-        let size = |deviation: &DeviationFromUsualLevel| (deviation.value - self.value).abs();
+        let size = |deviation: &DeviationFromTimeSeriesMedian| (deviation.value - self.value).abs();
         found.sort_by(|one, other| size(other).total_cmp(&size(one)));
         found
     }
@@ -112,7 +117,7 @@ mod tests {
     fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
         let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
         let level =
-            UsualTimeSeriesLevel::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
+            TimeSeriesMedianAndSpread::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
         level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
     }
 

@@ -5,8 +5,10 @@ use flamelake_model::ProfileType;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::kind::{MeasurementKind, group_types_by_measurement, is_related_measurement, most_common_profile_type};
-use crate::reading::rate_unit_and_factor;
+use crate::kind::{
+    MeasurementKind, group_types_by_measurement, is_same_or_similar_measurement, most_common_profile_type,
+};
+use crate::reading::rate_unit_and_conversion_factor;
 use crate::type_name::sample_unit_of;
 
 /// The labels that can name the endpoint, such as an HTTP route, that was being served when a sample was taken. They are in order of
@@ -25,7 +27,7 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
 
 /// A stack filter that keeps only the service's own code (not libraries), and only in stacks that serve a request. It recognises such
 /// stacks by the dispatch functions of common HTTP and gRPC servers.
-pub const REQUEST_HANDLER_STACK_FILTER: &str =
+pub const OWN_CODE_IN_HANDLERS_FILTER: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
 
 /// The category of a kind of measurement. An overview lists the topics in this order.
@@ -51,8 +53,8 @@ impl ServiceOverviewTopic {
     /// Returns the topic under which the service overview shows a kind of measurement.
     pub fn from_measurement_kind(kind: &MeasurementKind) -> Self {
         let id = &kind.types[0];
-        let is_like = |name: &str| is_related_measurement(most_common_profile_type(name), id);
-        let unit = ProfileType::parse(id).map(|id| rate_unit_and_factor(&id).0).unwrap_or_default();
+        let is_like = |name: &str| is_same_or_similar_measurement(most_common_profile_type(name), id);
+        let unit = ProfileType::parse(id).map(|id| rate_unit_and_conversion_factor(&id).0).unwrap_or_default();
         match unit.as_str() {
             "cores" => Self::Cpu,
             "seconds/s" => Self::Waiting,
@@ -96,11 +98,11 @@ pub fn measurement_display_name(kind_name: &str) -> &str {
 /// hides the waiting that slows requests down.
 pub fn includes_idle_thread_time(kind: &MeasurementKind) -> bool {
     ServiceOverviewTopic::from_measurement_kind(kind) == ServiceOverviewTopic::Waiting
-        && !measures_lock_waiting(&kind.name)
+        && !is_lock_wait_measurement(&kind.name)
 }
 
 /// Whether the kind of measurement with this name, such as `mutex`, covers only the time spent waiting for locks.
-pub fn measures_lock_waiting(kind_name: &str) -> bool {
+pub fn is_lock_wait_measurement(kind_name: &str) -> bool {
     kind_name.starts_with("mutex") || kind_name.split([':', '_', '-']).any(|word| word == "lock")
 }
 

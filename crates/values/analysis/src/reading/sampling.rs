@@ -19,7 +19,7 @@ pub(super) fn take_kept_share(groups: &mut Vec<SampleSumsOfLabelGroup>, labels: 
         let is_same = next.group == sums.group;
         if is_same {
             sums.sums.append(&mut next.sums);
-            SampleSumsOfLabelGroup::sort_and_merge_sums(&mut sums.sums);
+            SampleSumsOfLabelGroup::merge_sums_by_summary_index(&mut sums.sums);
         }
         is_same
     });

@@ -62,11 +62,11 @@ impl AggregatedProfileValues {
     }
 
     /// The plain sum of the profiles that begin in each step. `None` where none begins.
-    pub fn total_sample_sum_series(&self) -> Vec<Option<i64>> {
+    pub fn ungrouped_sample_sums_by_step(&self) -> Vec<Option<i64>> {
         self.sums_by_step(&self.total)
     }
 
-    /// Like [`total_sample_sum_series`](Self::total_sample_sum_series), but only for the samples whose group-by labels have
+    /// Like [`ungrouped_sample_sums_by_step`](Self::ungrouped_sample_sums_by_step), but only for the samples whose group-by labels have
     /// the values in `group_by_values`.
     pub fn sample_sum_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
         self.sums_by_step(self.find_group(group_by_values))

@@ -48,7 +48,7 @@ fn read(
 ) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = PushSummaries::new(steps.push_summary_interval_ms());
+    let mut coverage = PushSummaries::new(steps.interval_for_summarising_pushes_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
@@ -65,7 +65,8 @@ fn read(
                 vec![SampleSumsOfLabelGroup { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
             let processes =
                 vec![PushSummariesOfProcess { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage.merge(PushSummaries { processes, ..PushSummaries::new(steps.push_summary_interval_ms()) });
+            coverage
+                .merge(PushSummaries { processes, ..PushSummaries::new(steps.interval_for_summarising_pushes_ms()) });
         }
     }
     let mut sample_labels = SampleLabelNames::default();
@@ -130,7 +131,7 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
             let series: Vec<f64> = readings.total_value_series().into_iter().flatten().collect();
             assert!(!series.is_empty());
             series.into_iter().for_each(|value| assert_near(value, 1.0, 1e-9));
-            assert_eq!(readings.total_sample_sum_series().into_iter().flatten().sum::<i64>(), total.sum);
+            assert_eq!(readings.ungrouped_sample_sums_by_step().into_iter().flatten().sum::<i64>(), total.sum);
             assert_eq!(kinds(&readings), if seconds == 3600 { &[][..] } else { &["partial_coverage"] });
         }
     }
@@ -268,7 +269,7 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
 
 /// Computes the value of some pushes from weight groups, in the same way as a table of functions does.
 fn by_weight_groups(readings: &AggregatedProfileValues, pushes: &[Push]) -> f64 {
-    let of_weight_group = |weight_group: EqualWeightProfiles| {
+    let of_weight_group = |weight_group: ProfilesWithSameScaleFactor| {
         let is_member = |push: &&Push| {
             let holds = |(from, to): &(i64, i64)| (*from..=*to).contains(&(START_MS + push.time_ms));
             let id = fingerprint_process(&process(push.pod));
@@ -292,7 +293,7 @@ fn a_function_has_the_weight_of_its_own_profiles() {
 
 #[test]
 fn rates_have_the_unit_of_what_was_measured() {
-    let unit = |id: &str| rate_unit_and_factor(&ProfileType::parse(id).unwrap()).0;
+    let unit = |id: &str| rate_unit_and_conversion_factor(&ProfileType::parse(id).unwrap()).0;
     let ids = [CPU, "wall:cpu:nanoseconds::", "process_cpu:wall:nanoseconds::", "off_cpu:off_cpu:nanoseconds::"];
     assert_eq!(ids.map(unit), ["cores", "cores", "seconds/s", "seconds/s"]);
     assert_eq!(["memory:alloc_space:bytes::", "process_cpu:samples:count::"].map(unit), ["bytes/s", "count/s"]);

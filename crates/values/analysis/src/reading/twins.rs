@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::label_meaning::LabelMeaning::{self, Container, Host, Pod, ProcessId};
+use flamelake_model::label_meaning::WellKnownLabelKind::{self, Container, Host, Pod, ProcessId};
 use flamelake_model::label_name::SERVICE_NAME;
 
 use super::{ProcessPushHistory, QueryResultCaveat};
@@ -16,7 +16,7 @@ const NAMED_MAX: usize = 5;
 
 /// Identifies a profiler, such as an SDK or an eBPF agent. It holds the index of the profile type in the query, and the values of the
 /// labels that name the profiler.
-type Profiler<'a> = (usize, [&'a str; LabelMeaning::Profiler.label_names().len()]);
+type Profiler<'a> = (usize, [&'a str; WellKnownLabelKind::Profiler.label_names().len()]);
 
 /// Returns a warning if some processes seem to be measured twice.
 pub(super) fn twins_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
@@ -51,8 +51,9 @@ pub(super) fn twins_note(processes: &[ProcessPushHistory]) -> Option<QueryResult
 }
 
 fn profiler(process: &ProcessPushHistory) -> Profiler<'_> {
-    let value =
-        |at: usize| process.labels.get(LabelMeaning::Profiler.label_names()[at]).filter(|value| *value != "unknown");
+    let value = |at: usize| {
+        process.labels.get(WellKnownLabelKind::Profiler.label_names()[at]).filter(|value| *value != "unknown")
+    };
     (process.part, std::array::from_fn(|at| value(at).unwrap_or_default()))
 }
 
@@ -65,7 +66,7 @@ fn place(process: &ProcessPushHistory) -> Option<&str> {
 }
 
 fn are_twins(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
-    let agrees = |meaning: LabelMeaning| {
+    let agrees = |meaning: WellKnownLabelKind| {
         Some(meaning.find_label_value(&one.labels)? == meaning.find_label_value(&other.labels)?)
     };
     let [pod, host, container, pid] = [Pod, Host, Container, ProcessId].map(agrees);
@@ -74,7 +75,7 @@ fn are_twins(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
     let same_place = pod.or(host);
     let describes_profiler = |name: &str| {
         name == SERVICE_NAME
-            || LabelMeaning::Profiler.applies_to_label_name(name)
+            || WellKnownLabelKind::Profiler.applies_to_label_name(name)
             || Host.applies_to_label_name(name)
             || name.starts_with("__")
             || name.ends_with("scope.version")

@@ -31,7 +31,7 @@ const INTERVAL_MIN_MS: f64 = 1000.0;
 /// Profiles of one type that have about the same weight in a rate or an average. A query adds them up, and multiplies the sum by one
 /// `factor`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct EqualWeightProfiles {
+pub struct ProfilesWithSameScaleFactor {
     /// The index of the group's profile type in the list of types that the query read.
     pub part: usize,
     /// Which pushes belong to the group. For each process, identified by the hash of its labels, it has the time ranges of those pushes.
@@ -79,11 +79,11 @@ impl PushRun {
 impl AggregatedProfileValues {
     /// Sorts the profiles into groups of about equal weight, leaving out those whose sum is 0. Multiplying each group's sum by its
     /// `factor`, and adding the results, gives the value of [`total`](Self::total).
-    pub fn group_profiles_by_weight(&self) -> Vec<EqualWeightProfiles> {
+    pub fn group_profiles_by_weight(&self) -> Vec<ProfilesWithSameScaleFactor> {
         (0..self.parts).flat_map(|part| self.weight_groups_of(part)).collect()
     }
 
-    fn weight_groups_of(&self, part: usize) -> Vec<EqualWeightProfiles> {
+    fn weight_groups_of(&self, part: usize) -> Vec<ProfilesWithSameScaleFactor> {
         let mut members = Vec::new();
         for process in self.processes.iter().filter(|process| process.part == part) {
             let id = fingerprint_process(&process.labels);
@@ -120,7 +120,7 @@ impl AggregatedProfileValues {
                 _ => ranges.push((from_ms, to_ms)),
             }
         }
-        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| EqualWeightProfiles {
+        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| ProfilesWithSameScaleFactor {
             part,
             ranges: (floors.len() > 1).then_some(ranges),
             // Use the mean weight of the group's profiles. Their weights differ slightly, but the mean still gives the group's exact total.

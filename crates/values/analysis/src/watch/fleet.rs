@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
@@ -15,7 +15,7 @@ use crate::reading::{AggregatedProfileValues, ConsecutivePushes};
 
 /// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per
 /// cell.
-pub const USAGE_INTERVAL_MS: i64 = 10 * MINUTE_MS;
+pub const PROCESS_COST_TIME_STEP_MS: i64 = 10 * MINUTE_MS;
 /// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
 /// just-in-time compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
@@ -92,7 +92,7 @@ impl ProfileSelection {
 /// A callback that returns the merged stacks of the selected profiles.
 pub type StackReader<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
-/// The total cost of one process in one ten-minute interval ([`USAGE_INTERVAL_MS`]).
+/// The total cost of one process in one ten-minute interval ([`PROCESS_COST_TIME_STEP_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ProcessUsagePoint {
     /// The time that the profiles in this interval represent.
@@ -106,7 +106,7 @@ pub struct ProcessUsagePoint {
 
 impl ProcessUsagePoint {
     pub(super) fn cell(&self) -> i64 {
-        self.span.from_ms.div_euclid(USAGE_INTERVAL_MS)
+        self.span.from_ms.div_euclid(PROCESS_COST_TIME_STEP_MS)
     }
 }
 
@@ -166,7 +166,7 @@ impl ServiceProcesses {
         Self { selector, version_label: version_labels.iter().find(is_used).cloned().unwrap_or_default(), processes }
     }
 
-    /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`USAGE_INTERVAL_MS`].
+    /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`PROCESS_COST_TIME_STEP_MS`].
     /// `is_snapshot_type` is true for snapshot values such as memory in use.
     pub fn from_profile_values(
         selector: Selector,
@@ -210,7 +210,8 @@ impl ServiceProcesses {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
         let names = Vec::from_iter(
-            LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE).filter(|name| differing.contains(name)),
+            WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE)
+                .filter(|name| differing.contains(name)),
         );
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
@@ -277,7 +278,7 @@ impl ServiceProcesses {
 
     /// Returns the mean usage per second of all processes together within a span, in the unit of the profile type. For a periodic job, the
     /// mean includes the usual pauses between its runs.
-    pub fn mean_usage_per_second(&self, span: TimeSpan) -> f64 {
+    pub fn mean_cost_rate_including_pauses(&self, span: TimeSpan) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
         // `duty` is the fraction of the time in which the service runs. If its profiles have two or more pauses, it is treated as a
@@ -294,8 +295,9 @@ impl ServiceProcesses {
     pub(super) fn find_replacement(&self, span: TimeSpan) -> Option<i64> {
         let running =
             || self.processes.iter().map(ProcessUsageHistory::span).filter(|uptime| uptime.contains(span.until_ms));
-        let starts =
-            || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - USAGE_INTERVAL_MS);
+        let starts = || {
+            running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - PROCESS_COST_TIME_STEP_MS)
+        };
         starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 
@@ -320,7 +322,7 @@ impl ServiceProcesses {
             differing.contains(name)
                 && self.processes.iter().map(key).collect::<BTreeSet<_>>().len() == self.processes.len()
         };
-        match LabelMeaning::list_label_names(&LabelMeaning::PROCESS_IDENTITY).find(is_enough) {
+        match WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY).find(is_enough) {
             Some(name) => vec![name.to_owned()],
             None => differing.into_iter().filter(|name| *name != self.version_label).map(str::to_owned).collect(),
         }
@@ -343,7 +345,7 @@ impl ServiceProcesses {
 /// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
 /// deployed, and is empty without such labels.
 pub fn environment_name_from_labels(labels: &Labels) -> String {
-    LabelMeaning::list_label_names(&LabelMeaning::DEPLOYMENT_SCOPE)
+    WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE)
         .filter_map(|name| labels.get(name))
         .collect::<Vec<_>>()
         .join("/")
@@ -371,15 +373,18 @@ fn to_points(periods: &[ConsecutivePushes], are_states: bool) -> Vec<ProcessUsag
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
         let held_ms: i64 = periods.iter().map(ConsecutivePushes::represented_duration_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
-        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a
+        // If the profiles have no duration, treat them as covering one whole interval of `PROCESS_COST_TIME_STEP_MS`, so that they still have a
         // rate.
-        let (held_ms, until_ms) =
-            if held_ms > 0 { (held_ms, until_ms) } else { (USAGE_INTERVAL_MS, from_ms + USAGE_INTERVAL_MS) };
+        let (held_ms, until_ms) = if held_ms > 0 {
+            (held_ms, until_ms)
+        } else {
+            (PROCESS_COST_TIME_STEP_MS, from_ms + PROCESS_COST_TIME_STEP_MS)
+        };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
         ProcessUsagePoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };
-    let cell = |period: &ConsecutivePushes| period.first_ms.div_euclid(USAGE_INTERVAL_MS);
+    let cell = |period: &ConsecutivePushes| period.first_ms.div_euclid(PROCESS_COST_TIME_STEP_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }

@@ -15,7 +15,7 @@ use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
 use super::fleet::{
-    ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, TimeSpan, USAGE_INTERVAL_MS,
+    PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, TimeSpan,
     count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
@@ -48,7 +48,7 @@ const LEVEL_PART: f64 = 0.05;
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`USAGE_INTERVAL_MS`]. Snapshots
+/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`PROCESS_COST_TIME_STEP_MS`]. Snapshots
 /// are taken at the start, middle and end of a period between restarts.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
@@ -162,7 +162,7 @@ pub enum LeakVerdict {
 /// Which leaks could be detected with the available profiles of a service. The variants are ordered from none to all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum DetectableLeaks {
+pub enum LeakDetectionSensitivity {
     /// No leak can be detected, because no process ran for 90 minutes without a restart.
     ShortLives,
     /// No leak can be detected until the service has four hours of profiles. The value is when that will be, in Unix milliseconds.
@@ -196,10 +196,10 @@ pub struct LeakCheckPlan {
 
 impl LeakCheckPlan {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
-    pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, DetectableLeaks> {
-        let window = service.span().ok_or(DetectableLeaks::ShortLives)?.truncate_to_last_ms(LEAK_WINDOW_MS);
+    pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, LeakDetectionSensitivity> {
+        let window = service.span().ok_or(LeakDetectionSensitivity::ShortLives)?.truncate_to_last_ms(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
-            return Err(DetectableLeaks::TooEarly(window.from_ms + STEEP_MIN_MS));
+            return Err(LeakDetectionSensitivity::TooEarly(window.from_ms + STEEP_MIN_MS));
         }
         let process_labels = service.distinguishing_label_names();
         let mut fleet = service.clone();
@@ -224,13 +224,13 @@ impl LeakCheckPlan {
         // show a leak from a new release. Among those, prefer the largest growth in usage.
         uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
         plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
-        if plan.probes.is_empty() { Err(DetectableLeaks::ShortLives) } else { Ok(plan) }
+        if plan.probes.is_empty() { Err(LeakDetectionSensitivity::ShortLives) } else { Ok(plan) }
     }
 
     /// Returns which leaks can be detected with the planned profiles.
-    pub fn detectable_leaks(&self) -> DetectableLeaks {
+    pub fn detectable_leaks(&self) -> LeakDetectionSensitivity {
         let covered_ms = count_covered_ms(self.fleet.processes.iter().map(ProcessUsageHistory::span));
-        if covered_ms >= RISING_MIN_MS { DetectableLeaks::All } else { DetectableLeaks::Steep }
+        if covered_ms >= RISING_MIN_MS { LeakDetectionSensitivity::All } else { LeakDetectionSensitivity::Steep }
     }
 
     /// Splits the time of each process into uptimes, the periods between restarts. The callback `level` gets the index of a process and one
@@ -252,8 +252,8 @@ impl LeakCheckPlan {
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
             let span = TimeSpan::new(
-                cells[0].cell() * USAGE_INTERVAL_MS,
-                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * USAGE_INTERVAL_MS,
+                cells[0].cell() * PROCESS_COST_TIME_STEP_MS,
+                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * PROCESS_COST_TIME_STEP_MS,
             );
             (
                 ProfileSelection { span, ..self.processes[uptime.process].clone() },
@@ -294,7 +294,7 @@ impl LeakCheckPlan {
 
     /// Decides whether one function leaks. `interval_sums_by_process` has one map for each examined process, in the order of the field
     /// `processes`. A map holds the function's bytes or goroutines, added up over the pushes in each ten-minute interval. Its key is the
-    /// interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
+    /// interval's start in Unix milliseconds, divided by [`PROCESS_COST_TIME_STEP_MS`].
     pub fn check_function_for_leak(&self, interval_sums_by_process: &[BTreeMap<i64, f64>]) -> LeakVerdict {
         let level = |at: usize, point: &ProcessUsagePoint| {
             interval_sums_by_process

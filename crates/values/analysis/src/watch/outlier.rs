@@ -10,8 +10,8 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{
-    ProcessUsageHistory, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS,
-    join_spans, name_of,
+    PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProfileSelection, ServiceProcesses, StackReader, TimeSpan,
+    WARM_UP_MS, join_spans, name_of,
 };
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
@@ -72,7 +72,10 @@ pub fn find_cpu_outlier_processes(
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
-            Reverse((span.until_ms / USAGE_INTERVAL_MS, process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64))
+            Reverse((
+                span.until_ms / PROCESS_COST_TIME_STEP_MS,
+                process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64,
+            ))
         });
         for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
             let name = name_of(process, &group.distinguishing_label_names());
@@ -118,8 +121,8 @@ fn find_episodes(group: &ServiceProcesses, factor: f64) -> Vec<(&ServiceProcesse
         let least = (factor * median).max(EXTRA_MIN);
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
-    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_INTERVAL_MS / 10;
-    let newest = |spans| join_spans(spans, USAGE_INTERVAL_MS / 2).into_iter().rfind(is_long);
+    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - PROCESS_COST_TIME_STEP_MS / 10;
+    let newest = |spans| join_spans(spans, PROCESS_COST_TIME_STEP_MS / 2).into_iter().rfind(is_long);
     high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
 

@@ -206,7 +206,7 @@ impl Regression {
         let end = span_of(&slices).truncate_to_last_ms(SIDE_MS);
         let reach = versions.iter().map(|version| fleet.filter_by_version(version).amount_in(end)).sum::<f64>()
             / fleet.amount_in(end).max(1.0);
-        let affected = reach * fleet.mean_usage_per_second(span_of(&slices));
+        let affected = reach * fleet.mean_cost_rate_including_pauses(span_of(&slices));
         let growth =
             growths.into_iter().fold(CostGrowth::default(), CostGrowth::plus).times(affected / add_up(&slices).total());
         Some(RegressionInEnvironment { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })

@@ -8,7 +8,7 @@ use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
 use super::fleet::{
-    PAUSE_MS, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS,
+    PAUSE_MS, PROCESS_COST_TIME_STEP_MS, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, WARM_UP_MS,
 };
 use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 use super::requests::{RequestRateSeries, Requests};
@@ -181,7 +181,7 @@ impl<'a> Scan<'a> {
         // process count, so that a few leftover pods do not qualify.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
-        let is_beside = old.span().until_ms + USAGE_INTERVAL_MS / 2 >= span.until_ms
+        let is_beside = old.span().until_ms + PROCESS_COST_TIME_STEP_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(TimeSpan::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let sides = [&before[..], &after];
@@ -262,7 +262,7 @@ impl<'a> Scan<'a> {
             .cuts_ms
             .iter()
             .copied()
-            .filter(|cut| *cut < until_ms - USAGE_INTERVAL_MS / 2)
+            .filter(|cut| *cut < until_ms - PROCESS_COST_TIME_STEP_MS / 2)
             .max()
             .unwrap_or(i64::MIN);
         let mut slices = Vec::new();

@@ -5,7 +5,7 @@ use std::cell::LazyCell;
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{ProfileSelection, ServiceProcesses, StackReader, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS};
+use super::fleet::{PROCESS_COST_TIME_STEP_MS, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, WARM_UP_MS};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::growth::FleetResourceUsage;
@@ -80,7 +80,7 @@ impl Stage {
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
-        let head_ms = if warm_ms < SIDE_MS + USAGE_INTERVAL_MS { warm_ms } else { SIDE_MS };
+        let head_ms = if warm_ms < SIDE_MS + PROCESS_COST_TIME_STEP_MS { warm_ms } else { SIDE_MS };
         let least = if is_newest || head_ms * 2 >= SIDE_MS { PERIOD_COUNT as i64 } else { 1 };
         let parts = [(0, head_ms, least), (head_ms, warm_ms - head_ms, 1)].into_iter().filter(|part| part.1 > 0);
         let cut = |(from_ms, length_ms, least): (i64, i64, i64)| {

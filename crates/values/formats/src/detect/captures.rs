@@ -23,7 +23,7 @@ const CACHEGRIND: FormatDetectionError = FormatDetectionError::Foreign {
 };
 /// The error for a trace of Apple's Instruments, which is a directory, and for files exported from
 /// such a trace.
-pub const INSTRUMENTS_TRACE_ERROR: FormatDetectionError = FormatDetectionError::Foreign {
+pub const UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR: FormatDetectionError = FormatDetectionError::Foreign {
     what: "an Instruments trace",
     advice: "export its table time-profile with `xctrace export`, and fold that with inferno-collapse-xctrace; or open the trace or a \
              deep copy of its call tree in speedscope, and send what speedscope exports",
@@ -47,8 +47,10 @@ pub(super) fn binary(body: &[u8]) -> Option<FormatDetectionError> {
     match () {
         () if body.starts_with(b"memray\0") => Some(MEMRAY),
         () if is_heaptrack(body) => Some(HEAPTRACK),
-        () if is_archive && mentions(body, ".trace/") => Some(INSTRUMENTS_TRACE_ERROR),
-        () if body.starts_with(b"bplist00") && mentions(body, "com.apple.xray") => Some(INSTRUMENTS_TRACE_ERROR),
+        () if is_archive && mentions(body, ".trace/") => Some(UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR),
+        () if body.starts_with(b"bplist00") && mentions(body, "com.apple.xray") => {
+            Some(UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR)
+        }
         () if body.get(2..6) == Some(b"JSLB") && !body[0].is_ascii() => Some(FIREFOX_BINARY),
         () => None,
     }
@@ -69,10 +71,10 @@ pub(super) fn text(text: &str) -> Option<FormatDetectionError> {
     let first = head().next()?;
     if first.starts_with('<') && ["<trace-query-result", "<trace-toc"].iter().any(|tag| mentions(text.as_bytes(), tag))
     {
-        return Some(INSTRUMENTS_TRACE_ERROR);
+        return Some(UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR);
     }
     if first.contains("Symbol Name") && ["Weight", "Running Time", "Bytes Used"].iter().any(|own| first.contains(own)) {
-        return Some(INSTRUMENTS_TRACE_ERROR);
+        return Some(UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR);
     }
     if is_heaptrack(text.as_bytes()) {
         return Some(HEAPTRACK);

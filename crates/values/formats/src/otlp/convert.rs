@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::{is_snapshot_type, label_name};
+use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::{
     DecodeError, FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags,
 };
@@ -69,8 +69,8 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody,
             for profile in &scope.profiles {
                 let kind = ProfileKind::from_profile(tables, profile, &cpu_times)?;
                 let temporality = profile.sample_type.as_ref().map(|of| of.aggregation_temporality);
-                let is_cumulative =
-                    temporality == Some(CUMULATIVE) && !is_snapshot_type(&format!("{}:{}", kind.name, kind.sample.0));
+                let is_cumulative = temporality == Some(CUMULATIVE)
+                    && !is_gauge_profile_type(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::label_bytes(&more) + service.len())?;
                     let profile = ProfileConverter::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
@@ -115,8 +115,8 @@ fn service_name(resource: &[Label<'_>]) -> String {
 fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) -> Vec<(String, String)> {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     let mut labels = vec![
-        pair(label_name::VALUES_ARE_CUMULATIVE, &is_cumulative.to_string()),
-        pair(label_name::RECEIVED_VIA_OTLP, "true"),
+        pair(label_name::CONVERT_TO_DELTAS_LABEL, &is_cumulative.to_string()),
+        pair(label_name::LABEL_MARKING_OTLP_ORIGIN, "true"),
         pair(label_name::NAME, name),
     ];
     for (key, value) in more {

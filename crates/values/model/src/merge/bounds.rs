@@ -64,8 +64,8 @@ impl ResultSizeLimits {
                 self.check_time_series_point_count(count_points(all))?;
                 self.check_exemplar_candidate_count(count_exemplars(all))
             }
-            PartialResult::FunctionSeries(all) => self.check_function_point_count(all.count_points()),
-            PartialResult::FunctionSums(all) => self.check_function_point_count(all.len()),
+            PartialResult::FunctionSeries(all) => self.check_points_in_function_series(all.count_points()),
+            PartialResult::FunctionSums(all) => self.check_points_in_function_series(all.len()),
             PartialResult::Coverage(all) => self.check_time_series_point_count(all.count_points()),
             PartialResult::Heatmap(all) => self.check_heatmap_dot_count(count_dots(all)),
             // Do not check a partial function search result, because its number of (function, service) pairs can still fall. It keeps only
@@ -127,7 +127,7 @@ impl ResultSizeLimits {
 
     /// Fails with `resource_exhausted` if `count` exceeds [`function_points`](Self::function_points), the limit on points in the time
     /// series of functions.
-    pub fn check_function_point_count(&self, count: usize) -> Result<(), StatusError> {
+    pub fn check_points_in_function_series(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_points;
         check(count, max, || {
             format!(

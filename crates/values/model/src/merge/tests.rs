@@ -12,12 +12,12 @@ use crate::coverage::{
     ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, PushSummariesQuery, SampleSumsOfLabelGroup,
 };
 use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
-use crate::function_series::{AllFunctionsTotalPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery};
+use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, TotalOfAllFunctionsAtTime};
 use crate::function_sums::SelfAndTotalByFunction;
 use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeriesResult, FunctionTimeSeries,
-    PartialPoint, PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+    PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery, UnmergedTimeSeriesPoint,
 };
 use crate::selector::Selector;
 use crate::top_k::HeaviestNodesRequest;
@@ -137,14 +137,14 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
         PartialQuery::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
             let exemplars = vec![ExemplarCandidate { timestamp, profile_id, value, labels }];
-            let point = PartialPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
+            let point = UnmergedTimeSeriesPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
         PartialQuery::FunctionSeries(_) => {
             let points = vec![FunctionPoint { timestamp, self_value: 0, total: value }];
             let totals = AllFunctionsTotalSeries {
                 group: group.clone(),
-                points: vec![AllFunctionsTotalPoint { timestamp, value }],
+                points: vec![TotalOfAllFunctionsAtTime { timestamp, value }],
             };
             let function = FunctionTimeSeries { group, function: format!("f{name}"), points };
             PartialResult::FunctionSeries(FunctionSeriesResult { functions: vec![function], totals: vec![totals] })
@@ -266,7 +266,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
 
 /// Builds a result with one series that has `count` points, at the times `from`, `from + 1` and so on.
 fn points(from: i64, count: i64) -> PartialResultWithStats {
-    let point = |at| PartialPoint {
+    let point = |at| UnmergedTimeSeriesPoint {
         timestamp: TimestampMs(at),
         sum: 1,
         profiles: 1,

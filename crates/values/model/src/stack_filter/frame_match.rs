@@ -89,7 +89,7 @@ impl FramePattern {
 
     /// Like [`matches`](Self::matches), for `prune_from` rules. As in pprof, a regular expression is matched only against the function name
     /// without its argument list.
-    pub fn matches_for_pruning(&self, symbol: FunctionSymbol<'_>, origin: CodeOrigin) -> bool {
+    pub fn matches_ignoring_argument_list(&self, symbol: FunctionSymbol<'_>, origin: CodeOrigin) -> bool {
         let Test::Regex(regex) = &self.test else { return self.matches(symbol, origin) };
         let name = symbol.name.strip_prefix('.').unwrap_or(symbol.name);
         let is_part_of_name = |at: usize| {

@@ -9,7 +9,7 @@ use crate::function_regex::FunctionRegex;
 /// A source line within a function. It can also represent an inlined call on that line, in which case the field `inlined` names the called
 /// function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct FramePosition<'a> {
+pub struct SourceLineInFunction<'a> {
     /// The name of the function.
     pub function: &'a str,
     /// The function's source file.
@@ -22,9 +22,9 @@ pub struct FramePosition<'a> {
     pub inlined: &'a str,
 }
 
-impl<'a> FramePosition<'a> {
+impl<'a> SourceLineInFunction<'a> {
     /// Encodes the position as a frame name. The parts are separated by NUL, which no language allows in a name.
-    pub fn to_frame_name(self) -> String {
+    pub fn encode_as_frame_name(self) -> String {
         let Self { function, file, start_line, line, inlined } = self;
         // Allocate the string once. A result can have such a name for every line of a program, and `format!` would reallocate each name
         // several times.
@@ -33,8 +33,8 @@ impl<'a> FramePosition<'a> {
         name
     }
 
-    /// Reverses [`to_frame_name`](Self::to_frame_name).
-    pub fn from_frame_name(name: &'a str) -> Option<Self> {
+    /// Reverses [`encode_as_frame_name`](Self::encode_as_frame_name).
+    pub fn decode_from_frame_name(name: &'a str) -> Option<Self> {
         let mut parts = name.rsplitn(5, '\0');
         let inlined = parts.next()?;
         let line = parts.next()?.parse().ok()?;
@@ -43,7 +43,7 @@ impl<'a> FramePosition<'a> {
     }
 
     /// Returns a regular expression that matches the encoded names of all positions in a function.
-    pub fn regex_for_function(function: &str) -> Result<FunctionRegex, StatusError> {
+    pub fn regex_for_lines_of_function(function: &str) -> Result<FunctionRegex, StatusError> {
         FunctionRegex::new(&format!("{}\\x00.*", regex_syntax::escape(function)))
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{CallTreeSet, HeaviestNodesRequest, LocalTopKTree, PartialCallTree, single_tree};
+use super::{CallTreeOfHeaviestNodes, CallTreeSet, HeaviestNodesRequest, PartialCallTree, single_tree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -50,25 +50,26 @@ impl GlobalTopKTree<1> {
     }
 
     /// The sum of all values, shown or not.
-    pub fn total(&self) -> i64 {
+    pub fn sum_of_all_values(&self) -> i64 {
         self.0.nodes()[0].totals[0]
     }
 
     /// Returns the threshold of the flame graph: the smallest total of any node that is shown.
-    pub fn smallest_shown_total(&self) -> i64 {
+    pub fn smallest_total_in_flame_graph(&self) -> i64 {
         self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
 
     /// Lists the call paths that the flame graph displays, without values, for sending to other servers. Returns `None` if the list is too
     /// large to send.
-    pub fn to_visible_call_paths(&self) -> Option<LocalTopKTree> {
-        Some(LocalTopKTree::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+    pub fn call_paths_in_flame_graph(&self) -> Option<CallTreeOfHeaviestNodes> {
+        Some(CallTreeOfHeaviestNodes::from_tree_paths(&self.0.paths()))
+            .filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
 impl GlobalTopKTree<2> {
     /// Returns the same diff that [`FlameGraphDiff::new`] would return for the two fully merged trees.
-    pub fn diff(&self) -> Result<FlameGraphDiff, StatusError> {
+    pub fn to_flame_graph_diff(&self) -> Result<FlameGraphDiff, StatusError> {
         let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
         let totals = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.totals[side]).collect());
         FlameGraphDiff::from_totals(&self.0.paths(), &values, &totals, None)
@@ -224,7 +225,7 @@ impl<'a, const PROFILE_COUNT: usize> Search<'a, PROFILE_COUNT> {
     fn next_demand(&self, before: &HeaviestNodesRequest, local_lists: i64) -> TopKSearchOutcome<PROFILE_COUNT> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
-        let listed = LocalTopKTree::from_merge(&self.merge, &self.taken, 0).into_list();
+        let listed = CallTreeOfHeaviestNodes::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
             return TopKSearchOutcome::NeedsWholeTrees;
         }

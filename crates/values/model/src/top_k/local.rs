@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CachedCallTries, CallTreeSet, CallTrie, CompleteTreeConditions, PartialCallTree};
+use super::{CallTreeSet, CallTrie, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees, PartialCallTree};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -29,9 +29,9 @@ pub struct HeaviestNodesRequest {
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<LocalTopKTree>>,
+    pub listed: Option<Arc<CallTreeOfHeaviestNodes>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<CompleteTreeConditions>,
+    pub whole: Option<ConditionsForSendingUnprunedTrees>,
 }
 
 impl Default for HeaviestNodesRequest {
@@ -68,15 +68,15 @@ impl HeaviestNodesRequest {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LocalTopKTree {
+pub struct CallTreeOfHeaviestNodes {
     names: Vec<String>,
-    nodes: Vec<LocalTopKNode>,
+    nodes: Vec<HeavyCallTreeNode>,
     bound: i64,
 }
 
-/// A node of a [`LocalTopKTree`].
+/// A node of a [`CallTreeOfHeaviestNodes`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LocalTopKNode {
+pub struct HeavyCallTreeNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
     /// The index of the node's name. It is ignored for the root.
@@ -87,11 +87,11 @@ pub struct LocalTopKNode {
     pub rest: i64,
 }
 
-impl LocalTopKTree {
+impl CallTreeOfHeaviestNodes {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_total_max` is the largest total that an omitted node may have.
-    pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
-        let is_valid = |(at, node): (usize, &LocalTopKNode)| {
+    pub fn new(names: Vec<String>, nodes: Vec<HeavyCallTreeNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
+        let is_valid = |(at, node): (usize, &HeavyCallTreeNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
@@ -109,7 +109,7 @@ impl LocalTopKTree {
     }
 
     /// All nodes, the root first.
-    pub fn nodes(&self) -> &[LocalTopKNode] {
+    pub fn nodes(&self) -> &[HeavyCallTreeNode] {
         &self.nodes
     }
 
@@ -135,7 +135,7 @@ impl LocalTopKTree {
         let below = |at: u32, own: u32| {
             merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
         };
-        top.nodes.push(LocalTopKNode { rest: merge.nodes[0].totals[0], ..LocalTopKNode::default() });
+        top.nodes.push(HeavyCallTreeNode { rest: merge.nodes[0].totals[0], ..HeavyCallTreeNode::default() });
         let mut open: Vec<_> = below(0, 0).collect();
         while let Some((at, parent)) = open.pop() {
             let node = &merge.nodes[at as usize];
@@ -145,19 +145,19 @@ impl LocalTopKTree {
             let value = node.values[0];
             open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
-            top.nodes.push(LocalTopKNode { parent, name, value, rest: total - value });
+            top.nodes.push(HeavyCallTreeNode { parent, name, value, rest: total - value });
         }
         top
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
     fn whole(tree: &PartialCallTree) -> Self {
-        let root = LocalTopKNode { rest: tree.value(tree.root()), ..LocalTopKNode::default() };
+        let root = HeavyCallTreeNode { rest: tree.value(tree.root()), ..HeavyCallTreeNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
         for (_, parent, name, value) in tree.walk() {
             let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().name_text(name)));
-            top.nodes.push(LocalTopKNode { parent, name, value, rest: 0 });
+            top.nodes.push(HeavyCallTreeNode { parent, name, value, rest: 0 });
         }
         top
     }
@@ -180,17 +180,17 @@ impl LocalTopKTree {
     pub(super) fn from_tree_paths(tree: &Tree) -> Self {
         let node = |at: u32| {
             let (parent, name) = tree.parent_and_name(at);
-            LocalTopKNode { parent, name, ..LocalTopKNode::default() }
+            HeavyCallTreeNode { parent, name, ..HeavyCallTreeNode::default() }
         };
         let nodes: Vec<_> =
-            std::iter::once(LocalTopKNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
+            std::iter::once(HeavyCallTreeNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
         let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
         Self { names: (0..name_count).map(|name| tree.name_text(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> PartialCallTree {
+    fn with_values(&self, values: impl Fn(&HeavyCallTreeNode) -> [i64; 2], bound: i64) -> PartialCallTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
         let trie =
@@ -199,8 +199,8 @@ impl LocalTopKTree {
     }
 }
 
-impl From<&LocalTopKTree> for PartialCallTree {
-    fn from(top: &LocalTopKTree) -> Self {
+impl From<&CallTreeOfHeaviestNodes> for PartialCallTree {
+    fn from(top: &CallTreeOfHeaviestNodes) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
@@ -209,10 +209,10 @@ impl From<&LocalTopKTree> for PartialCallTree {
 #[derive(Clone, Debug)]
 pub enum PrunedTreeSet {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(LocalTopKTree),
+    Top(CallTreeOfHeaviestNodes),
     /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries (a tree's
     /// paths without values) that the querier has cached, so that they need not be sent again.
-    Trees(Vec<PartialCallTree>, Arc<CachedCallTries>),
+    Trees(Vec<PartialCallTree>, Arc<CallTriesKnownToQuerier>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
     Whole(Tree),
@@ -241,7 +241,7 @@ impl CallTreeSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopKTree> {
+fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<CallTreeOfHeaviestNodes> {
     // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
     // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
@@ -256,15 +256,19 @@ fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Opt
     Some(top)
 }
 
-fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<LocalTopKTree> {
+fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<CallTreeOfHeaviestNodes> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| LocalTopKTree::whole(tree)),
+        [tree] => tree.is_ordered().then(|| CallTreeOfHeaviestNodes::whole(tree)),
         _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
     }
 }
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
-fn descend(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest, takes_all: bool) -> Option<LocalTopKTree> {
+fn descend(
+    trees: &[Vec<PartialCallTree>; 1],
+    demand: &HeaviestNodesRequest,
+    takes_all: bool,
+) -> Option<CallTreeOfHeaviestNodes> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -284,5 +288,5 @@ fn descend(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest, tak
             return None;
         }
     }
-    Some(LocalTopKTree::from_merge(&merge, &taken, bound))
+    Some(CallTreeOfHeaviestNodes::from_merge(&merge, &taken, bound))
 }

@@ -114,7 +114,7 @@ impl PartialCallTree {
     /// Records that the tree's call trie (its paths) belongs to this cache entry, and keeps the entry alive. The cache already counts the
     /// trie's memory, so it no longer counts towards the query's memory limit.
     #[must_use]
-    pub fn with_cache_entry(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
+    pub fn with_trie_owned_by_cache(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
         Self { keeper: Some(cache_entry), ..self }
     }
 

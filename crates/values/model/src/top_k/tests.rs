@@ -98,7 +98,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
-            Some(CompleteTreeConditions { bytes_max, ..Default::default() })
+            Some(ConditionsForSendingUnprunedTrees { bytes_max, ..Default::default() })
         } else {
             None
         };
@@ -121,9 +121,12 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
             Link::Remote | Link::Whole(_) => match tree_set.prune_to_requested_nodes() {
                 PrunedTreeSet::Top(top) => {
                     sent += top.nodes().len();
-                    let checked =
-                        LocalTopKTree::new(top.names().to_vec(), top.nodes().to_vec(), top.max_total_of_omitted_node())
-                            .unwrap();
+                    let checked = CallTreeOfHeaviestNodes::new(
+                        top.names().to_vec(),
+                        top.nodes().to_vec(),
+                        top.max_total_of_omitted_node(),
+                    )
+                    .unwrap();
                     all.add((&checked).into());
                 }
                 PrunedTreeSet::Trees(trees, _) => {
@@ -200,19 +203,19 @@ proptest! {
         let view = whole.view(Some(max_nodes));
         prop_assert_eq!(top_k.view().to_bytes(), view.to_bytes());
         prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&view));
-        prop_assert_eq!((top_k.node_count(), top_k.total()), (whole.count_nodes_after_truncation(Some(max_nodes)), whole.total()));
+        prop_assert_eq!((top_k.node_count(), top_k.sum_of_all_values()), (whole.count_nodes_after_truncation(Some(max_nodes)), whole.total()));
         let sent = settle(|_| [stacks.iter().map(|(path, value, _)| (path.clone(), *value, 0)).collect()], &[Link::Remote], max_nodes);
         prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
         // The list for an export has the same paths as that of a lazy merge over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
-        prop_assert_eq!((top_k.to_visible_call_paths(), top_k.smallest_shown_total()), (halves.to_visible_call_paths(), halves.smallest_shown_total()));
+        prop_assert_eq!((top_k.call_paths_in_flame_graph(), top_k.smallest_total_in_flame_graph()), (halves.call_paths_in_flame_graph(), halves.smallest_total_in_flame_graph()));
     }
 
     #[test]
     fn a_diff_is_that_of_the_merged_trees(left in stacks(), right in stacks(), links in links(), max_nodes in 1..14_usize) {
         let (top_k, last_round) = settle(|_| [left.clone(), right.clone()], &links, max_nodes);
         prop_assert!(last_round < 3);
-        prop_assert_eq!(top_k.unwrap().diff(), FlameGraphDiff::new(&tree(&left), &tree(&right), Some(max_nodes)));
+        prop_assert_eq!(top_k.unwrap().to_flame_graph_diff(), FlameGraphDiff::new(&tree(&left), &tree(&right), Some(max_nodes)));
     }
 
     #[test]
@@ -348,11 +351,11 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 
 #[test]
 fn a_malformed_local_top_k_is_refused() {
-    let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
-    let check = |child: LocalTopKNode| {
-        LocalTopKTree::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok()
+    let node = |parent, name, value, rest| HeavyCallTreeNode { parent, name, value, rest };
+    let check = |child: HeavyCallTreeNode| {
+        CallTreeOfHeaviestNodes::new(vec!["a".to_owned()], vec![HeavyCallTreeNode::default(), child], 1).is_ok()
     };
-    assert!(check(node(0, 0, 1, 1)) && LocalTopKTree::new(Vec::new(), Vec::new(), 0).is_err());
+    assert!(check(node(0, 0, 1, 1)) && CallTreeOfHeaviestNodes::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -400,7 +403,7 @@ fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     assert_eq!(fill(&sparse, 3 * detached_bytes), (vec![3; 3], 0));
     assert_eq!(fill(&sparse, 2 * detached_bytes), (vec![3; 2], 5));
     assert_eq!(fill(&sparse, 0), (Vec::new(), 15));
-    let kept = sparse.clone().with_cache_entry(Arc::new(()));
+    let kept = sparse.clone().with_trie_owned_by_cache(Arc::new(()));
     assert_eq!(
         fill(&kept, 3 * kept.memory_bytes_without_trie()),
         (vec![sparse.len(); 3], 0),
@@ -458,14 +461,15 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes = |tree: &PartialCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CachedCallTries| {
-        let whole = Some(CompleteTreeConditions { bytes_max, known: Arc::new(known) });
-        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
-        (0..3).for_each(|_| tree_set.add(tree.clone()));
-        let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
-        Some(Vec::from_iter(trees.iter().map(PartialCallTree::len)))
-    };
-    let unknown = CachedCallTries::default;
+    let sizes =
+        |tree: &PartialCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CallTriesKnownToQuerier| {
+            let whole = Some(ConditionsForSendingUnprunedTrees { bytes_max, known: Arc::new(known) });
+            let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
+            (0..3).for_each(|_| tree_set.add(tree.clone()));
+            let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
+            Some(Vec::from_iter(trees.iter().map(PartialCallTree::len)))
+        };
+    let unknown = CallTriesKnownToQuerier::default;
     for max_nodes in [1, 1000] {
         assert_eq!(
             sizes(&dense, HeaviestNodesRequest::for_first_round(max_nodes), 10_000, unknown()),
@@ -479,7 +483,7 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = CachedCallTries::from_ids([sparse.trie().id()]);
+    let known = CallTriesKnownToQuerier::from_ids_without_tries([sparse.trie().id()]);
     assert_eq!(sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 

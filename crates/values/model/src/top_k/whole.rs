@@ -27,35 +27,35 @@ const KEPT_BYTES_MIN: usize = 256 << 10;
 impl CallTrie {
     /// Returns the number of bytes that this call trie counts against the size limit of a querier's cache, or `None` if it is too small to
     /// be cached.
-    pub fn size_in_querier_cache(&self) -> Option<usize> {
+    pub fn bytes_charged_if_cacheable(&self) -> Option<usize> {
         (self.node_count() >= KEPT_NODES_MIN).then(|| self.memory_bytes().max(KEPT_BYTES_MIN))
     }
 }
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CompleteTreeConditions {
+pub struct ConditionsForSendingUnprunedTrees {
     /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
     /// must keep them in memory during the query.
     pub bytes_max: usize,
     /// The call tries that the querier already has, and that need not be sent.
-    pub known: Arc<CachedCallTries>,
+    pub known: Arc<CallTriesKnownToQuerier>,
 }
 
 /// The call tries that a querier has cached, and that other servers need not send again.
 ///
 /// On the querier, this set keeps the call tries in memory until the query ends. On the other servers, the set holds only their ids.
 #[derive(Default)]
-pub struct CachedCallTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
+pub struct CallTriesKnownToQuerier(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
-impl CachedCallTries {
+impl CallTriesKnownToQuerier {
     /// Creates the set on the querier, which holds the call tries themselves.
     pub fn from_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
     }
 
     /// Creates the set on a server that answers the query. That server receives only the ids of the call tries that the querier has.
-    pub fn from_ids(ids: impl IntoIterator<Item = TrieId>) -> Self {
+    pub fn from_ids_without_tries(ids: impl IntoIterator<Item = TrieId>) -> Self {
         Self(ids.into_iter().map(|id| (id, None)).collect())
     }
 
@@ -76,21 +76,21 @@ impl CachedCallTries {
     }
 }
 
-impl PartialEq for CachedCallTries {
+impl PartialEq for CallTriesKnownToQuerier {
     fn eq(&self, other: &Self) -> bool {
         self.ids().eq(other.ids())
     }
 }
 
-impl Eq for CachedCallTries {}
+impl Eq for CallTriesKnownToQuerier {}
 
-impl std::fmt::Debug for CachedCallTries {
+impl std::fmt::Debug for CallTriesKnownToQuerier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(self.ids()).finish()
     }
 }
 
-impl CompleteTreeConditions {
+impl ConditionsForSendingUnprunedTrees {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
     /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
     ///
@@ -104,7 +104,7 @@ impl CompleteTreeConditions {
         let mut bytes = merge_bytes;
         let mut values = 0;
         for tree in trees {
-            let kept_bytes = tree.trie().size_in_querier_cache();
+            let kept_bytes = tree.trie().bytes_charged_if_cacheable();
             bytes += kept_bytes.unwrap_or_else(|| tree.trie().memory_bytes());
             bytes += TREE_BYTES + tree.value_count() * VALUE_BYTES;
             // Count how many items must be sent. If the querier does not cache the tree's paths (its call trie), they are sent with every

@@ -37,7 +37,7 @@ impl<'a> Drawable<'a> for Truncation<'a> {
 
 /// A node of a [`TreeView`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ViewNode<'a> {
+pub struct TruncatedCallTreeNode<'a> {
     /// The function's name. Empty for the virtual root.
     pub name: &'a str,
     /// The node's self value. For a node named `other`, it also includes the totals of all truncated siblings, even if a real function has
@@ -54,7 +54,7 @@ pub struct ViewNode<'a> {
 /// A sorted and truncated tree. Siblings are stored together in drawing order, and a chain of single children is consecutive.
 #[derive(Clone, Debug)]
 pub struct TreeView<'a> {
-    nodes: Vec<ViewNode<'a>>,
+    nodes: Vec<TruncatedCallTreeNode<'a>>,
     label_ids: Vec<u32>,
 }
 
@@ -86,18 +86,24 @@ impl<'a> TreeView<'a> {
     /// Appends a bar without its children, and returns it with its index.
     fn push(&mut self, tree: &impl Drawable<'a>, bar: Bar) -> (usize, Bar) {
         let Bar { value, total, .. } = bar;
-        self.nodes.push(ViewNode { name: bar.text(tree), value, total, children_start: 0, children_len: 0 });
+        self.nodes.push(TruncatedCallTreeNode {
+            name: bar.text(tree),
+            value,
+            total,
+            children_start: 0,
+            children_len: 0,
+        });
         self.label_ids.push(bar.label_id(tree));
         (self.nodes.len() - 1, bar)
     }
 
     /// All nodes, the virtual root first.
-    pub fn nodes(&self) -> &[ViewNode<'a>] {
+    pub fn nodes(&self) -> &[TruncatedCallTreeNode<'a>] {
         &self.nodes
     }
 
     /// The children of a node in drawing order: by name bytes, with `other` last.
-    pub fn children(&self, node: &ViewNode<'_>) -> &[ViewNode<'a>] {
+    pub fn children(&self, node: &TruncatedCallTreeNode<'_>) -> &[TruncatedCallTreeNode<'a>] {
         &self.nodes[node.children_start as usize..(node.children_start + node.children_len) as usize]
     }
 

@@ -203,5 +203,5 @@ fn without_go_fixes(bytes: &[u8]) -> ProfileFrame {
     decoder.validate(&roomy()).unwrap();
     decoder.normalise();
     let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
-    decoder.build_profile_frames(&split, crate::support::ID).unwrap().remove(0)
+    decoder.build_profile_frames_for_ingesters(&split, crate::support::ID).unwrap().remove(0)
 }

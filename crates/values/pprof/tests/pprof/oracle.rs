@@ -274,7 +274,7 @@ proptest! {
             decoder.repair_go_profile();
             decoder.normalise();
             let split = decoder.group_samples_by_labels(&spy()).unwrap();
-            let _ = decoder.build_profile_frames(&split, ID);
+            let _ = decoder.build_profile_frames_for_ingesters(&split, ID);
         }
         let _ = flamelake_pprof::PprofBuilder::new().merge_encoded(&bytes);
     }

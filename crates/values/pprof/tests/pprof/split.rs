@@ -142,7 +142,7 @@ fn groups_that_end_equal_are_merged() {
     // Simulate relabel rules: drop a group and drop a label.
     split.groups.retain(|group| !group.labels.iter().any(|(_, value)| value == "gone"));
     split.groups.iter_mut().for_each(|group| group.labels.retain(|(name, _)| name != "pod"));
-    let frames = decoder.build_profile_frames(&split, ID).unwrap();
+    let frames = decoder.build_profile_frames_for_ingesters(&split, ID).unwrap();
     assert_eq!(text(&frames[0]), "a 3\na 4 span=9\nb 3");
 }
 
@@ -201,7 +201,7 @@ fn dropped_sample_types_lose_their_column() {
     decoder.retain_sample_types(&[true, false]);
     assert_eq!(decoder.normalise(), 1, "what only the dropped column had is gone");
     let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
-    assert_eq!(text(&decoder.build_profile_frames(&split, ID).unwrap()[0]), "x 1 3");
+    assert_eq!(text(&decoder.build_profile_frames_for_ingesters(&split, ID).unwrap()[0]), "x 1 3");
 }
 
 #[test]

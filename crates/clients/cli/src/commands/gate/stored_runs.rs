@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_analysis::compare::{ApplicationFunctions, CostGrowthExplanation};
 use flamelake_analysis::gate::{
     BenchmarkCheckReport, BenchmarkCheckSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
-    list_benchmarked_module_patterns,
+    function_regexes_for_benchmarked_modules,
 };
 use flamelake_analysis::kind::group_types_by_measurement;
 use flamelake_analysis::reading::AggregationMethod;
@@ -91,7 +91,7 @@ impl<'a> StoredRuns<'a> {
     /// Returns the name of the measurement to compare, such as `cpu`. It is not a full profile type ID, because the two builds may store
     /// the same measurement under different IDs.
     pub(super) async fn choose_profile_type(&self) -> anyhow::Result<String> {
-        let kind = group_types_by_measurement(&self.queries.resolve_wanted_profile_types().await?)
+        let kind = group_types_by_measurement(&self.queries.find_profile_types_for_query().await?)
             .pop()
             .context("cannot compare the builds: their profile files have no samples")?;
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
@@ -134,7 +134,7 @@ impl<'a> StoredRuns<'a> {
         // Tell the stack filter that the benchmarked modules are the user's own code (`as_own`), so that it does not treat them as
         // libraries. The user's filter is appended last, so that it takes precedence.
         let mut terms = Vec::from_iter(
-            list_benchmarked_module_patterns(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
+            function_regexes_for_benchmarked_modules(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
         );
         terms.push(format_stack_filter_for_comparison(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;

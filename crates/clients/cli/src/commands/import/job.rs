@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context as _;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::{Client, push, retry_transient};
-use flamelake_model::{ProfileType, is_snapshot_type, label_name};
+use flamelake_model::{ProfileType, is_gauge_profile_type, label_name};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use prost::Message as _;
@@ -109,7 +109,7 @@ impl Job {
         }
         let mut stored = 0;
         for (&at, units) in units_of.range(window.0..=window.1) {
-            let is_state = is_snapshot_type(&process.profile_type);
+            let is_state = is_gauge_profile_type(&process.profile_type);
             let derived = MeasuredStep { pushes: derived.get(&at).copied().unwrap_or_default(), is_state };
             let copied = self.copy_step(process, units, at, derived).await;
             stored += copied.with_context(|| format!("{process} at {}", crate::time::format_utc(at)))?;
@@ -176,11 +176,11 @@ impl Job {
         let pushes = step.pushes;
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
-        // Snapshot values, such as memory in use, must be averaged and not summed. The label `SNAPSHOT_SAMPLE_TYPES` marks them for the
+        // Snapshot values, such as memory in use, must be averaged and not summed. The label `LABEL_LISTING_GAUGE_TYPES` marks them for the
         // target server. Omit the label if the profile type already implies snapshots, because older servers would show it as an ordinary
         // label.
-        let is_declared = step.is_state && !is_snapshot_type(&process.profile_type);
-        let labels = process.push_labels().chain(is_declared.then_some((label_name::SNAPSHOT_SAMPLE_TYPES, "*")));
+        let is_declared = step.is_state && !is_gauge_profile_type(&process.profile_type);
+        let labels = process.push_labels().chain(is_declared.then_some((label_name::LABEL_LISTING_GAUGE_TYPES, "*")));
         Ok(PushRequest { series: vec![push::build_push_series(labels, profile.encode_to_vec(), Uuid::new_v4())] })
     }
 

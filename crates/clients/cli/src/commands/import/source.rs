@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_and_factor};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_and_conversion_factor};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
@@ -12,7 +12,7 @@ use flamelake_api::types::v1::{ExemplarType, Labels, Point, TimeSeriesAggregatio
 use flamelake_client::query::QUERIER_SERVICE;
 use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
 use flamelake_client::{Client, retry_transient};
-use flamelake_model::{ProfileType, is_snapshot_type};
+use flamelake_model::{ProfileType, is_gauge_profile_type};
 use prost::Message;
 use tokio::sync::Semaphore;
 
@@ -68,7 +68,7 @@ impl Source {
             let end = last.min(start + ARRIVALS_RANGE_MS);
             let mut request = points_request(unit, [start, end], TICK_MS);
             let mut averages = HashMap::new();
-            if is_snapshot_type(&unit.profile_type) {
+            if is_gauge_profile_type(&unit.profile_type) {
                 let aggregation = Some(TimeSeriesAggregationType::Average.into());
                 let points = self.points(&SelectSeriesRequest { aggregation, ..request.clone() }).await?;
                 averages.extend(points.into_iter().map(|point| (point.timestamp, point.value)));
@@ -166,7 +166,7 @@ fn seconds(reading: &AggregatedProfileValue, kind: &ProfileType) -> f64 {
     match reading.measure {
         AggregationMethod::Sum => 0.0,
         AggregationMethod::Rate if reading.sum > 0 && reading.value > 0.0 => {
-            reading.sum as f64 * rate_unit_and_factor(kind).1 / reading.value
+            reading.sum as f64 * rate_unit_and_conversion_factor(kind).1 / reading.value
         }
         AggregationMethod::Rate | AggregationMethod::Average => reading.seconds,
     }

@@ -8,7 +8,7 @@ use flamelake_model::label_name;
 /// the pprof bytes. Returns `None` if the file is not cumulative or cannot be read completely.
 pub(super) fn as_pprof(format: ProfileFileFormat, plain: &Bytes, bytes_max: usize) -> Option<(String, Bytes)> {
     let (series, pprof) = convert(format, plain, bytes_max)?;
-    (series.label(label_name::VALUES_ARE_CUMULATIVE) == "true")
+    (series.label(label_name::CONVERT_TO_DELTAS_LABEL) == "true")
         .then(|| (series.label(label_name::NAME).to_owned(), pprof))
 }
 

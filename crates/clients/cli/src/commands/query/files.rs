@@ -5,9 +5,11 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::kind::{is_preferred_duplicate, memory_fallback_warning, resolve_profile_types};
+use flamelake_analysis::kind::{
+    is_better_source_of_measurement, resolve_profile_types, warning_if_allocations_replace_inuse,
+};
 use flamelake_analysis::reading::AggregationMethod;
-use flamelake_analysis::type_name::{is_cpu_profile_type, is_snapshot_type};
+use flamelake_analysis::type_name::{is_cpu_profile_type, is_gauge_profile_type};
 use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
@@ -30,13 +32,15 @@ use crate::time::show_range;
 const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
-    let types = queries.resolve_wanted_profile_types().await?;
-    if let Some(warning) = memory_fallback_warning(queries.wanted_type.as_deref().unwrap_or_default(), &types) {
+    let types = queries.find_profile_types_for_query().await?;
+    if let Some(warning) =
+        warning_if_allocations_replace_inuse(queries.wanted_type.as_deref().unwrap_or_default(), &types)
+    {
         crate::output::terminal::print_to_stderr(warning);
     }
     let profile_type = choose_one(types);
     let mut profile = match &profile_type {
-        Some(profile_type) => queries.fetch_pprof_with_duration(profile_type).await?,
+        Some(profile_type) => queries.fetch_pprof_including_time_metadata(profile_type).await?,
         None => Bytes::new(),
     };
     show_warnings(queries.client());
@@ -71,7 +75,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
 /// Resolves the profile type, which must be a CPU profile because `go build` accepts no other type.
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     let mut types = match queries.wanted_type {
-        Some(_) => queries.resolve_wanted_profile_types().await?,
+        Some(_) => queries.find_profile_types_for_query().await?,
         None => queries.profile_types_of_selector().await?,
     };
     if let (Some(_), [given, ..]) = (&queries.wanted_type, &types[..])
@@ -97,8 +101,8 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
 /// Chooses one of several profile types that measure the same thing, because the pprof file can hold only one. Prints a note that lists the
 /// omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
-    let best =
-        (0..types.len()).reduce(|best, at| if is_preferred_duplicate(&types[at], &types[best]) { at } else { best })?;
+    let best = (0..types.len())
+        .reduce(|best, at| if is_better_source_of_measurement(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);
     if !types.is_empty() {
         print_to_stderr(&format!(
@@ -120,7 +124,7 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
     match queries.fetch_cost_report(&request).await {
         Ok(report) => Ok((report.total.measure == AggregationMethod::Average).then_some(report.total.value)),
         Err(error) if !lacks_route(&error) => Err(error),
-        Err(_) if is_snapshot_type(profile_type) => queries.fetch_average_over_range(profile_type).await.map(Some),
+        Err(_) if is_gauge_profile_type(profile_type) => queries.fetch_average_over_range(profile_type).await.map(Some),
         Err(_) => Ok(None),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{LogRange, TimePeriod, Ulid};
+use flamelake_block::meta::{TimePeriod, Ulid, WriteAheadLogRange};
 use proptest::prelude::*;
 
 use super::*;
@@ -23,14 +23,14 @@ struct Store {
 }
 
 impl Store {
-    fn add(&mut self, rows: Rows, level: u32, log_ranges: Vec<LogRange>) {
+    fn add(&mut self, rows: Rows, level: u32, log_ranges: Vec<WriteAheadLogRange>) {
         let Some(((first, _), (last, _))) = rows.first().zip(rows.last()) else { return };
         self.written += 1;
         let ulid = Ulid(self.written);
         let min_time_ns = first * MINUTE;
         let max_time_ns = last * MINUTE;
         let bytes = rows.len() as u64;
-        let log_ranges = LogRange::merge_adjacent_or_overlapping(log_ranges).into();
+        let log_ranges = WriteAheadLogRange::merge_adjacent_or_overlapping(log_ranges).into();
         self.live.insert(
             ulid,
             (BlockMeta { ulid, level, min_time_ns, max_time_ns, bytes, log_ranges, ..BlockMeta::default() }, rows),
@@ -38,7 +38,11 @@ impl Store {
     }
 
     fn flush(&mut self, ingester: u8, minutes: RangeInclusive<i64>, id: u8) {
-        self.add(minutes.map(|minute| (minute, id)).collect(), 0, vec![LogRange::new(format!("i{ingester}/A"), 0, 1)]);
+        self.add(
+            minutes.map(|minute| (minute, id)).collect(),
+            0,
+            vec![WriteAheadLogRange::new(format!("i{ingester}/A"), 0, 1)],
+        );
     }
 
     /// Plans and runs tasks one at a time, as a compactor does, until the plan is empty.

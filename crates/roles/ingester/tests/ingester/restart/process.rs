@@ -8,7 +8,7 @@ use flamelake_api::roles::{
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRegistrar};
+use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, LogStore, open_log_store};
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::Selector;
@@ -57,7 +57,7 @@ impl Process {
             bucket: bucket.clone(),
             logs: Arc::clone(&logs),
             catalog: Arc::clone(&catalog),
-            registrar: Arc::new(NoopRegistrar),
+            registrar: Arc::new(NoopRingRegistrar),
             clock,
             registry: Registry::new(),
         };

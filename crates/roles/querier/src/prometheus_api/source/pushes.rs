@@ -68,8 +68,9 @@ impl Pushes {
     pub(super) fn process_of(&self, exposed: &Labels) -> Labels {
         let metric = self.selected.metric;
         let own = exposed.iter().filter(|label| !metric.is_function_label(&label.name));
-        self.sample_labels
-            .process_labels_of(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
+        self.sample_labels.strip_sample_and_internal_labels(&Labels::from_pairs(
+            own.map(|label| (metric.stored_name(&label.name), &label.value)),
+        ))
     }
 
     /// Returns the PromQL labels of a process's base series, or `None` if the selector excludes it. The base series has only the labels of

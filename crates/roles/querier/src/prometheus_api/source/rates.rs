@@ -308,7 +308,7 @@ impl Weighing {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorSampleUsage};
+    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorEvaluationContext};
 
     use super::*;
 
@@ -330,7 +330,7 @@ mod tests {
                 until: length,
                 bucket_ms: 1,
                 ends: EvaluationTimes::new(0, length, step),
-                usage: SelectorSampleUsage::default(),
+                usage: SelectorEvaluationContext::default(),
             };
             assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");
         }

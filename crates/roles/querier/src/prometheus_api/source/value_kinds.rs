@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{ProfileType, StatusError, TimeRange, is_snapshot_type, label_name};
-use flamelake_promql::{ValueKind, ValueKindRequirement, promql_execution_error};
+use flamelake_model::{ProfileType, StatusError, TimeRange, is_gauge_profile_type, label_name};
+use flamelake_promql::{ValueKind, ValueKindRequiredByFunction, promql_execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
@@ -30,7 +30,7 @@ impl ProfileSource<'_> {
             }
             None => self.type_ids(selection.clone()).await?,
         };
-        let by_name = |id: &str| if is_snapshot_type(id) { ValueKind::State } else { ValueKind::Amount };
+        let by_name = |id: &str| if is_gauge_profile_type(id) { ValueKind::State } else { ValueKind::Amount };
         let mut value_kinds: ValueKinds = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
         if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
             return Ok(value_kinds);
@@ -38,7 +38,7 @@ impl ProfileSource<'_> {
         // A client can declare that its custom profile type is a gauge, like memory in use. First use a cheap label query to find the types
         // that may have this declaration. Then read the pushes of each such type to confirm it.
         let declares =
-            Selector::from_matchers(vec![Matcher::new(label_name::SNAPSHOT_SAMPLE_TYPES, MatchOp::NotEqual, "")?]);
+            Selector::from_matchers(vec![Matcher::new(label_name::LABEL_LISTING_GAUGE_TYPES, MatchOp::NotEqual, "")?]);
         let declaring =
             self.type_ids(ProfileSelectionCriteria { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
@@ -65,9 +65,9 @@ impl ProfileSource<'_> {
 /// must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
-    demand: ValueKindRequirement,
+    demand: ValueKindRequiredByFunction,
 ) -> Result<Option<String>, StatusError> {
-    let ValueKindRequirement { function, value_kind } = demand;
+    let ValueKindRequiredByFunction { function, value_kind } = demand;
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
@@ -94,8 +94,8 @@ mod tests {
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
         let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
-        let rate = ValueKindRequirement { function: "rate", value_kind: ValueKind::Amount };
-        let deriv = ValueKindRequirement { function: "deriv", value_kind: ValueKind::State };
+        let rate = ValueKindRequiredByFunction { function: "rate", value_kind: ValueKind::Amount };
+        let deriv = ValueKindRequiredByFunction { function: "deriv", value_kind: ValueKind::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());

@@ -5,8 +5,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    Comparison, ComparisonContext, ComparisonRowScope, ComparisonTable, ProcessCost, ProfileComparisonOptions,
-    ProfileSetCosts, TIME_SLICES_MAX, compare_profile_sets,
+    Comparison, ComparisonParameters, ComparisonTable, ProcessCost, ProfileComparisonOptions, ProfileSetCosts,
+    TIME_SLICES_MAX, TimeSliceOrProcess, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch;
@@ -104,11 +104,11 @@ impl SimulatedFleet {
 
 /// Compares two fleets as the querier would.
 pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComparisonOptions) -> Comparison {
-    let subject = ComparisonContext {
+    let subject = ComparisonParameters {
         unit: "nanoseconds".to_owned(),
         has_two_selections: fleets[0].version != fleets[1].version,
         cost: (fleets[0].measure == AggregationMethod::Rate).then_some(watch::MeasuredResource::Cpu),
-        ..ComparisonContext::default()
+        ..ComparisonParameters::default()
     };
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
@@ -117,14 +117,14 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
         let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
         for slice in 0..TIME_SLICES_MAX {
             table.add_row(
-                ComparisonRowScope::Slice(side),
+                TimeSliceOrProcess::Slice(side),
                 &[fleet.merge(|_, at| at / step == slice).into()],
                 1_000_000,
             );
         }
         for fingerprint in sides[side].choose_representative_processes(&sides[1 - side]) {
             table.add_row(
-                ComparisonRowScope::Process(side),
+                TimeSliceOrProcess::Process(side),
                 &[fleet.merge(|pod, _| pod as u64 == fingerprint % 1000).into()],
                 0,
             );

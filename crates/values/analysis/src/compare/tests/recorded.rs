@@ -45,17 +45,17 @@ fn observe(side: usize, runs: &[RecordedRun]) -> ProfileSetCosts {
 /// Returns the comparisons for the same work and for the same load.
 fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
     let cost = Some(watch::MeasuredResource::Cpu);
-    let subject = ComparisonContext {
+    let subject = ComparisonParameters {
         unit: "nanoseconds".to_owned(),
         has_two_selections: true,
         cost,
-        ..ComparisonContext::default()
+        ..ComparisonParameters::default()
     };
     let trees = runs.map(|runs| vec![(merge(runs).into(), 1.0)]);
     let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
     let sides = [0, 1].map(|side| observe(side, runs[side]));
     for (side, runs) in runs.into_iter().enumerate() {
-        runs.chunks(1).for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000));
+        runs.chunks(1).for_each(|run| table.add_row(TimeSliceOrProcess::Slice(side), &[merge(run).into()], 1000));
     }
     [false, true].map(|same_load| {
         compare_profile_sets(sides.each_ref(), &table, &subject, &ProfileComparisonOptions { same_load, ..OPTIONS })

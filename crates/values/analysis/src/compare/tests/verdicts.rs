@@ -26,7 +26,7 @@ fn exact(version: u64, size: [usize; 2], costs: [f64; 3]) -> SimulatedFleet {
 }
 
 /// Returns what fails the gate: a function, `total`, or nothing.
-fn blame(regression: Option<ExcessiveSlowdown<'_>>) -> &str {
+fn blame(regression: Option<ExcessiveCostGrowth<'_>>) -> &str {
     regression.map_or("", |regression| regression.function.unwrap_or("total"))
 }
 
@@ -177,8 +177,11 @@ fn a_run_that_takes_longer_costs_more() {
         processes: vec![ProcessCost::default()],
         ..ProfileSetCosts::default()
     };
-    let subject =
-        ComparisonContext { unit: "nanoseconds".to_owned(), has_two_selections: true, ..ComparisonContext::default() };
+    let subject = ComparisonParameters {
+        unit: "nanoseconds".to_owned(),
+        has_two_selections: true,
+        ..ComparisonParameters::default()
+    };
     let table = ComparisonTable::new(&Default::default(), 1.0);
     let found = compare_profile_sets([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));

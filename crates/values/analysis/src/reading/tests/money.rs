@@ -18,7 +18,7 @@ fn read_processes(processes: Vec<PushSummariesOfProcess>, seconds: i64) -> Aggre
         sample_labels: SampleLabelNames::default(),
     };
     AggregatedProfileValues::new(
-        vec![PushSummaries { processes, ..PushSummaries::new(steps.push_summary_interval_ms()) }],
+        vec![PushSummaries { processes, ..PushSummaries::new(steps.interval_for_summarising_pushes_ms()) }],
         scope,
     )
 }

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use flamelake_model::label_meaning::LabelMeaning;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 
 use super::releases::{STEPS, search};
 use super::*;
@@ -70,7 +70,8 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
         let (found, cores) = run(seed, false);
         let [one] = &found[..] else { return true };
         (&*one.function, one.onset.cause, one.is_still_present()) != ("shop.price1", cause, true)
-            || since_cell.is_some_and(|cell| (one.since_ms - cell * USAGE_INTERVAL_MS).abs() > USAGE_INTERVAL_MS)
+            || since_cell
+                .is_some_and(|cell| (one.since_ms - cell * PROCESS_COST_TIME_STEP_MS).abs() > PROCESS_COST_TIME_STEP_MS)
             || (one.growth_and_summary(MeasuredResource::Cpu, 1.0).0.additional_cost() / 1e9 / cores - 1.0).abs() > 0.3
     });
     assert!(wrong.len() <= 1, "wrong with the seeds {wrong:?}: {:?}", run(wrong[0], false));
@@ -79,7 +80,7 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
 
 #[test]
 fn a_sidecar_neither_hides_a_regression_nor_gets_the_application_blamed() {
-    for container in LabelMeaning::Container.label_names() {
+    for container in WellKnownLabelKind::Container.label_names() {
         // The containers of a pod have one service name, and each has the tag of its image as its version.
         let story = |is_harmless, versions: [&str; 2]| {
             let mut service = Service::new(3, is_harmless);
@@ -156,10 +157,10 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
     let mut service = Service::new(1, false);
     story(&mut service);
     service.storage.profiles.retain(|profile| profile.cell < 100);
-    let total = service
-        .storage
-        .fleet(600.0)
-        .mean_usage_per_second(TimeSpan::new(80 * USAGE_INTERVAL_MS, 100 * USAGE_INTERVAL_MS));
+    let total = service.storage.fleet(600.0).mean_cost_rate_including_pauses(TimeSpan::new(
+        80 * PROCESS_COST_TIME_STEP_MS,
+        100 * PROCESS_COST_TIME_STEP_MS,
+    ));
     let (growth, text) =
         search(&service.storage, 100, Vec::new()).regressions[0].growth_and_summary(MeasuredResource::Cpu, total);
     let cores = 11.0 * service.extra.range(80..100).map(|it| it.1).sum::<f64>() / 20.0;

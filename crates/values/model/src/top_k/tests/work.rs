@@ -48,7 +48,10 @@ fn count_work(fleet: Fleet) -> usize {
         members[day % MEMBERS].push(PartialCallTree::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(CompleteTreeConditions { bytes_max: fleet.offer_bytes, ..CompleteTreeConditions::default() });
+    let offer = Some(ConditionsForSendingUnprunedTrees {
+        bytes_max: fleet.offer_bytes,
+        ..ConditionsForSendingUnprunedTrees::default()
+    });
     let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
