@@ -123,7 +123,7 @@ impl QueryClient {
 
     /// Lists the profile types of the selected series.
     #[boxed]
-    pub async fn profile_types_of_selector(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn list_profile_types_of_selected_series(&self) -> anyhow::Result<Vec<String>> {
         if self.selector.trim() == "{}" {
             return self.all_profile_types().await;
         }
@@ -139,7 +139,7 @@ impl QueryClient {
     /// Lists the profile types of the selected series that match `wanted_type`.
     #[boxed]
     pub async fn matching_profile_types(&self) -> anyhow::Result<Vec<String>> {
-        let types = self.profile_types_of_selector().await?;
+        let types = self.list_profile_types_of_selected_series().await?;
         Ok(match self.wanted_type.as_deref() {
             None => types,
             Some(name) if is_full_profile_type_id(name) => types.into_iter().filter(|one| one == name).collect(),
@@ -154,7 +154,11 @@ impl QueryClient {
     #[boxed]
     pub async fn find_profile_types_for_query(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
-        let types = if is_full_profile_type_id(name) { Vec::new() } else { self.profile_types_of_selector().await? };
+        let types = if is_full_profile_type_id(name) {
+            Vec::new()
+        } else {
+            self.list_profile_types_of_selected_series().await?
+        };
         let all = types.join("\n  ");
         let message = match resolve_profile_types(name, &types) {
             Ok(found) if !found.is_empty() || types.is_empty() => return Ok(found),

@@ -60,7 +60,7 @@ impl Supervisor {
 
     /// Sets the shutdown stage of the tasks and stop hooks that are added from now on. Those in one stage stop concurrently, and the
     /// highest stage stops first.
-    pub fn set_shutdown_stage(&mut self, stage: usize) -> &mut Self {
+    pub fn set_shutdown_stage_of_next_tasks(&mut self, stage: usize) -> &mut Self {
         self.stage = Some(stage);
         self
     }

@@ -79,7 +79,9 @@ impl ProcessLifecycle {
         drain_timeout: Duration,
         serve: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) {
-        self.0.set_shutdown_stage(PORTS).spawn_task(name, drain_timeout + MARGIN, |stop| infallible(serve(stop)));
+        self.0
+            .set_shutdown_stage_of_next_tasks(PORTS)
+            .spawn_task(name, drain_timeout + MARGIN, |stop| infallible(serve(stop)));
     }
 
     /// Stops the process if watching the cluster's member list fails, and revokes the process's etcd lease at shutdown. Call it as soon as
@@ -87,11 +89,13 @@ impl ProcessLifecycle {
     pub fn supervise_ring(&mut self, cluster: &Arc<Cluster>) {
         let member = Arc::clone(cluster);
         let ring = cluster.ring_handle();
+        self.0.set_shutdown_stage_of_next_tasks(RING).add_shutdown_hook(
+            "place in the ring",
+            BACKGROUND_TIMEOUT,
+            async move { member.end_liveness().await },
+        );
         self.0
-            .set_shutdown_stage(RING)
-            .add_shutdown_hook("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
-        self.0
-            .set_shutdown_stage(RING)
+            .set_shutdown_stage_of_next_tasks(RING)
             .spawn_task("ring", MARGIN, |stop| until_failed(stop, async move { ring.wait_for_task_failure().await }));
     }
 
@@ -102,10 +106,12 @@ impl ProcessLifecycle {
         let within = LOG_TIMEOUT + cluster.commit_within();
         let member = Arc::clone(cluster);
         self.0
-            .set_shutdown_stage(INGESTER)
+            .set_shutdown_stage_of_next_tasks(INGESTER)
             .add_shutdown_hook("log", within, async move { member.stop_ingester(&stopping).await });
         let failed = async move { failing.wait_for_task_failure().await };
-        self.0.set_shutdown_stage(INGESTER).spawn_task("ingester", MARGIN, |stop| until_failed(stop, failed));
+        self.0
+            .set_shutdown_stage_of_next_tasks(INGESTER)
+            .spawn_task("ingester", MARGIN, |stop| until_failed(stop, failed));
         let recoverer = cluster.recoverer(ingester);
         self.spawn_background_task("recovery of lost ingesters", |stop| recoverer.run(stop));
     }
@@ -117,12 +123,14 @@ impl ProcessLifecycle {
         name: &'static str,
         run_task: impl FnOnce(CancellationToken) -> F,
     ) {
-        self.0.set_shutdown_stage(BACKGROUND).spawn_task(name, BACKGROUND_TIMEOUT, |stop| infallible(run_task(stop)));
+        self.0
+            .set_shutdown_stage_of_next_tasks(BACKGROUND)
+            .spawn_task(name, BACKGROUND_TIMEOUT, |stop| infallible(run_task(stop)));
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.
     pub fn add_shutdown_notification(&mut self, name: &'static str, notify: impl Future<Output = ()> + Send + 'static) {
-        self.0.set_shutdown_stage(NOTIFY).add_shutdown_hook(name, MARGIN, notify);
+        self.0.set_shutdown_stage_of_next_tasks(NOTIFY).add_shutdown_hook(name, MARGIN, notify);
     }
 
     /// Joins the ring, calls `on_ready`, runs until `shutdown` completes, and then stops all tasks in order.

@@ -103,7 +103,7 @@ impl TenantsAndTokensSnapshot {
     /// Writes this copy's version number to the version marker, as a server does after a change. The marker is an object outside `admin/`
     /// that reveals the loss of that folder.
     #[boxed]
-    pub async fn write_version_for_loss_detection(&self, bucket: &Bucket) -> Result<(), StatusError> {
+    pub async fn write_version_marker(&self, bucket: &Bucket) -> Result<(), StatusError> {
         changes::write_version_marker(bucket, self.version).await
     }
 
@@ -151,7 +151,7 @@ impl TenantsAndTokensSnapshot {
     ) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
         if stored.has_same_tenants_and_tokens(self) {
-            return stored.write_version_for_loss_detection(bucket).await;
+            return stored.write_version_marker(bucket).await;
         }
         let change = Change {
             version: stored.version + 1,

@@ -11,7 +11,7 @@ use flamelake_analysis::reading::{
 };
 use flamelake_analysis::report::SourceLineCost;
 use flamelake_analysis::watch::{
-    MeasuredResource, PROCESS_COST_TIME_STEP_MS, ProfileSelection, RequestRateSeries, ServiceProcesses, StackReader,
+    MeasuredResource, PROCESS_COST_TIME_STEP_MS, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceProcesses,
     TimeSpan, environment_name_from_labels,
 };
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
@@ -251,7 +251,7 @@ impl ProfileReader {
     pub(crate) async fn with_stacks<T: Send + 'static>(
         &self,
         profile_type: &ProfileType,
-        rule: impl FnOnce(StackReader<'_>) -> T + Send + 'static,
+        rule: impl FnOnce(ReadCallTreeFn<'_>) -> T + Send + 'static,
     ) -> Result<T, StatusError> {
         let (ask, mut requests) = mpsc::channel(1);
         let (finish, result) = oneshot::channel();

@@ -113,7 +113,7 @@ impl LogPositionsAtDeleteStart {
     }
 
     /// Whether a block with these ranges of write-ahead logs contains only rows that were pushed before the delete began.
-    pub fn has_only_rows_before_cutoff(&self, ranges: &[WriteAheadLogRange]) -> bool {
+    pub fn were_all_rows_pushed_earlier(&self, ranges: &[WriteAheadLogRange]) -> bool {
         ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
@@ -125,7 +125,7 @@ impl LogPositionsAtDeleteStart {
         if meta.level == 0 {
             self.has_any_rows_before_cutoff(&meta.log_ranges)
         } else {
-            self.has_only_rows_before_cutoff(&meta.log_ranges)
+            self.were_all_rows_pushed_earlier(&meta.log_ranges)
         }
     }
 }

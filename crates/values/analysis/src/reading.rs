@@ -126,7 +126,7 @@ impl QueryResultCaveat {
 
 /// The profiles of one type that one process pushed: when it pushed them, and what their sample values add up to.
 #[derive(Clone, Debug)]
-pub struct ProcessPushHistory {
+pub struct PushHistoryOfProcess {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
     /// profile type, are left out.
     pub labels: Labels,
@@ -202,7 +202,7 @@ pub struct AggregatedProfileValues {
     sample_labels: SampleLabelNames,
     /// Number of profile types that were read.
     parts: usize,
-    processes: Vec<ProcessPushHistory>,
+    processes: Vec<PushHistoryOfProcess>,
     /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
     /// length of these spans.
     spans: Vec<(i64, i64)>,
@@ -242,7 +242,7 @@ impl AggregatedProfileValues {
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);
                 }
-                ProcessPushHistory {
+                PushHistoryOfProcess {
                     labels: process.labels,
                     periods,
                     part,
@@ -330,7 +330,7 @@ impl AggregatedProfileValues {
     }
 
     /// The processes that pushed the selected profiles.
-    pub fn processes(&self) -> &[ProcessPushHistory] {
+    pub fn processes(&self) -> &[PushHistoryOfProcess] {
         &self.processes
     }
 
@@ -399,14 +399,14 @@ impl AggregatedProfileValues {
     fn contributions<'a>(
         &'a self,
         tally: &'a GroupTally,
-    ) -> impl Iterator<Item = (&'a ProcessPushHistory, &'a ConsecutivePushes, i64)> {
+    ) -> impl Iterator<Item = (&'a PushHistoryOfProcess, &'a ConsecutivePushes, i64)> {
         tally.members.iter().flat_map(|&(process, group)| {
             let process = &self.processes[process];
             process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.periods[at as usize], sum))
         })
     }
 
-    fn weight(&self, process: &ProcessPushHistory, period: &ConsecutivePushes) -> f64 {
+    fn weight(&self, process: &PushHistoryOfProcess, period: &ConsecutivePushes) -> f64 {
         if self.measure == AggregationMethod::Average { process.snapshot_weight } else { period.weight }
     }
 

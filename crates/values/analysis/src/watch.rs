@@ -18,7 +18,7 @@ mod outlier;
 
 pub use self::fleet::{
     DeployedVersion, PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection,
-    ServiceProcesses, StackReader, TimeSpan, environment_name_from_labels,
+    ReadCallTreeFn, ServiceProcesses, TimeSpan, environment_name_from_labels,
 };
 pub use self::leak::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, ResourceLeak,

@@ -115,7 +115,7 @@ impl CallTreeSet {
         // - A complete tree from another server, which has already checked that it fits the querier's memory. Such a tree may still be
         //   merged if the querier needs all nodes.
         let stays_apart =
-            tree.bound() > 0 || (tree.trie().is_from_other_process() && !self.demand.requests_all_nodes());
+            tree.bound() > 0 || (tree.trie().is_received_from_peer() && !self.demand.requests_all_nodes());
         if !stays_apart && self.weigh(&tree) > room {
             tree.detach();
             if self.weigh(&tree) > room {

@@ -91,7 +91,7 @@ async fn parts_of_a_stage_stop_together() {
     let events = EventLog::default();
     for (stage, name) in [(2, "port"), (1, "worker"), (2, "other port")] {
         let events = events.clone();
-        supervisor.set_shutdown_stage(stage).spawn_task(name, SECOND * 9, move |stop| async move {
+        supervisor.set_shutdown_stage_of_next_tasks(stage).spawn_task(name, SECOND * 9, move |stop| async move {
             stop.cancelled().await;
             tokio::time::sleep(SECOND).await;
             events.record(name);

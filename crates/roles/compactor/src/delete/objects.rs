@@ -110,7 +110,7 @@ impl Rewritten {
         state
             .blocks
             .values()
-            .filter(|meta| was_not_live(meta) && fence.has_only_rows_before_cutoff(&meta.log_ranges))
+            .filter(|meta| was_not_live(meta) && fence.were_all_rows_pushed_earlier(&meta.log_ranges))
             .cloned()
             .collect()
     }

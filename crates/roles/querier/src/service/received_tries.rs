@@ -38,7 +38,7 @@ impl ReceivedTries {
         let mut ids = HashSet::new();
         let received = trees
             .call_tries()
-            .filter(|trie| trie.is_from_other_process() && trie.bytes_charged_if_cacheable().is_some());
+            .filter(|trie| trie.is_received_from_peer() && trie.bytes_charged_if_cacheable().is_some());
         let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
         if received.is_empty() {
             return;

@@ -186,7 +186,7 @@ impl World {
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
-            self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_from_other_process()).cloned());
+            self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_received_from_peer()).cloned());
             match GlobalTopKTree::find([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
                     return assert_eq!(

@@ -69,7 +69,7 @@ impl Run<'_> {
                 Err(error) => return Err(error),
             }
         }
-        directory.write_version_for_loss_detection(&backup.bucket).await?;
+        directory.write_version_marker(&backup.bucket).await?;
 
         let intact = last.map(|last| last.part.index.as_str());
         let index = backup.objects_of(DIRECTORY).write_index(index, intact).await?;

@@ -3,7 +3,7 @@
 
 use flamelake_model::coverage::SampleSumsOfLabelGroup;
 
-use super::{ProcessPushHistory, QueryResultCaveat};
+use super::{PushHistoryOfProcess, QueryResultCaveat};
 
 /// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied.
 ///
@@ -34,7 +34,7 @@ fn probability(annotation: &str) -> Option<f64> {
 }
 
 /// Returns a warning if sampling rules have dropped profiles of some of the processes.
-pub(super) fn sampling_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
+pub(super) fn sampling_note(processes: &[PushHistoryOfProcess]) -> Option<QueryResultCaveat> {
     let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
     let is_uniform = processes.iter().all(|process| process.kept_share == lowest);
     let percent = (lowest * 1e5).round() / 1e3;

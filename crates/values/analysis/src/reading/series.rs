@@ -1,6 +1,6 @@
 //! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
-use super::{AggregatedProfileValues, AggregationMethod, GroupTally, ProcessPushHistory, TimeSteps};
+use super::{AggregatedProfileValues, AggregationMethod, GroupTally, PushHistoryOfProcess, TimeSteps};
 
 impl AggregatedProfileValues {
     /// The time steps that the series of the total and of all groups share.
@@ -31,7 +31,7 @@ impl AggregatedProfileValues {
         if self.processes.len() < 2 {
             return 1;
         }
-        let interval_and_value = |process: &ProcessPushHistory| {
+        let interval_and_value = |process: &PushHistoryOfProcess| {
             let (held_ms, pushes) = process
                 .periods
                 .iter()

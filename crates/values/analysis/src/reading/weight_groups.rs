@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use flamelake_model::process::{PushTimeRangesMs, fingerprint_process};
 
-use super::{AggregatedProfileValues, AggregationMethod, ConsecutivePushes, ProcessPushHistory};
+use super::{AggregatedProfileValues, AggregationMethod, ConsecutivePushes, PushHistoryOfProcess};
 
 /// Maximum number of weight groups per profile type, because each needs its own query. If there would be more, the weights within a group
 /// may differ by more than usual.
@@ -131,7 +131,7 @@ impl AggregatedProfileValues {
 
     /// Splits the pushes of a process into runs of about equal weight. A new run starts where the push interval or the profile duration
     /// changes. A single late push does not start a run, because a separate query for it is not worth the cost.
-    fn split_into_runs(&self, process: &ProcessPushHistory) -> Vec<PushRun> {
+    fn split_into_runs(&self, process: &PushHistoryOfProcess) -> Vec<PushRun> {
         let weight = |period: &ConsecutivePushes| {
             if self.measure == AggregationMethod::Sum { 1.0 } else { self.weight(process, period) }
         };
@@ -149,8 +149,8 @@ impl AggregatedProfileValues {
 /// Sets the weight of each process's snapshots, such as heap profiles, in proportion to its push interval. A process then does not count
 /// more in an average because it pushes more often. Processes with about the same interval get exactly the same weight, and the smallest
 /// weight is 1.
-pub(super) fn weigh_snapshots(processes: &mut [ProcessPushHistory]) {
-    let interval = |process: &ProcessPushHistory| {
+pub(super) fn weigh_snapshots(processes: &mut [PushHistoryOfProcess]) {
+    let interval = |process: &PushHistoryOfProcess| {
         let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
         let interval_ms = process.periods.iter().map(ConsecutivePushes::process_ms).sum::<f64>() / pushes as f64;
         (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)

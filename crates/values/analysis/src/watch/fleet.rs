@@ -83,14 +83,14 @@ impl ProfileSelection {
     }
 
     /// Queries which functions in these profiles are the program's own code, as opposed to libraries and the runtime.
-    pub(super) fn read_own_code(&self, stacks: StackReader<'_>) -> ApplicationFunctions {
+    pub(super) fn read_own_code(&self, stacks: ReadCallTreeFn<'_>) -> ApplicationFunctions {
         let tree = stacks(&Self { is_own_only: true, ..self.clone() });
         ApplicationFunctions::from_names(tree.iter().map(|(_, name, _)| name))
     }
 }
 
 /// A callback that returns the merged stacks of the selected profiles.
-pub type StackReader<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
+pub type ReadCallTreeFn<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
 /// The total cost of one process in one ten-minute interval ([`PROCESS_COST_TIME_STEP_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -10,7 +10,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{
-    PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProfileSelection, ServiceProcesses, StackReader, TimeSpan,
+    PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceProcesses, TimeSpan,
     WARM_UP_MS, join_spans, name_of,
 };
 use crate::judge::call_paths::{CallPaths, CostColumn};
@@ -60,7 +60,7 @@ pub struct CpuOutlierProcess {
 /// period in which that happened.
 pub fn find_cpu_outlier_processes(
     processes: &ServiceProcesses,
-    read_stacks: StackReader<'_>,
+    read_stacks: ReadCallTreeFn<'_>,
 ) -> Vec<CpuOutlierProcess> {
     let split = |(_, own): (String, ServiceProcesses)| {
         own.versions().into_iter().map(move |version| own.filter_by_version(&version.name))
@@ -130,7 +130,7 @@ fn try_process(
     group: &ServiceProcesses,
     process: &ProcessUsageHistory,
     span: TimeSpan,
-    stacks: StackReader<'_>,
+    stacks: ReadCallTreeFn<'_>,
 ) -> Option<CpuOutlierProcess> {
     let labels = group.distinguishing_label_names();
     let hour = span.truncate_to_last_ms(HOUR_MS);

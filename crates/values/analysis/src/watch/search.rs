@@ -8,7 +8,7 @@ use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
 use super::fleet::{
-    PAUSE_MS, PROCESS_COST_TIME_STEP_MS, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, WARM_UP_MS,
+    PAUSE_MS, PROCESS_COST_TIME_STEP_MS, ProfileSelection, ReadCallTreeFn, ServiceProcesses, TimeSpan, WARM_UP_MS,
 };
 use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 use super::requests::{RequestRateSeries, Requests};
@@ -90,7 +90,7 @@ pub struct RegressionSearch {
 impl RegressionSearch {
     /// Searches all environments of the service, and stores the results in `regressions` and `rollouts`. It handles one environment at a
     /// time, so that only that environment's stacks are in memory.
-    pub fn search_all_environments(&mut self, service: &ServiceProcesses, read_stacks: StackReader<'_>) {
+    pub fn search_all_environments(&mut self, service: &ServiceProcesses, read_stacks: ReadCallTreeFn<'_>) {
         for (name, fleet) in service.split_by_environment().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);

@@ -5,7 +5,9 @@ use std::cell::LazyCell;
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{PROCESS_COST_TIME_STEP_MS, ProfileSelection, ServiceProcesses, StackReader, TimeSpan, WARM_UP_MS};
+use super::fleet::{
+    PROCESS_COST_TIME_STEP_MS, ProfileSelection, ReadCallTreeFn, ServiceProcesses, TimeSpan, WARM_UP_MS,
+};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::growth::FleetResourceUsage;
@@ -122,7 +124,7 @@ pub(super) struct Timeline<'a> {
     /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
     pub(super) call_paths: CallPaths,
-    stacks: StackReader<'a>,
+    stacks: ReadCallTreeFn<'a>,
 }
 
 impl<'a> Timeline<'a> {
@@ -135,7 +137,7 @@ impl<'a> Timeline<'a> {
         subject: MeasuredResource,
         name: String,
         fleet: ServiceProcesses,
-        stacks: StackReader<'a>,
+        stacks: ReadCallTreeFn<'a>,
     ) -> Option<Self> {
         let stages = Stage::list(&fleet);
         let parts = [

@@ -244,7 +244,7 @@ impl CallTrie {
     }
 
     /// Whether the call trie was received from another process.
-    pub fn is_from_other_process(&self) -> bool {
+    pub fn is_received_from_peer(&self) -> bool {
         self.is_received
     }
 

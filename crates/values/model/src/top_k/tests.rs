@@ -87,7 +87,7 @@ fn top_k_of(source: PartialCallTree, max_nodes: usize) -> Option<GlobalTopKTree<
 
 fn receive(tree: &PartialCallTree) -> PartialCallTree {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
-    assert_eq!((trie.id(), trie.is_from_other_process()), (tree.trie().id(), true));
+    assert_eq!((trie.id(), trie.is_received_from_peer()), (tree.trie().id(), true));
     PartialCallTree::from_values(Arc::new(trie), tree.node_values().collect())
 }
 

@@ -76,7 +76,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     let mut types = match queries.wanted_type {
         Some(_) => queries.find_profile_types_for_query().await?,
-        None => queries.profile_types_of_selector().await?,
+        None => queries.list_profile_types_of_selected_series().await?,
     };
     if let (Some(_), [given, ..]) = (&queries.wanted_type, &types[..])
         && !types.iter().any(|profile_type| is_cpu_profile_type(profile_type))

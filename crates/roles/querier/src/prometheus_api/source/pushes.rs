@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{AggregatedProfileValues, ProcessPushHistory};
+use flamelake_analysis::reading::{AggregatedProfileValues, PushHistoryOfProcess};
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
@@ -19,7 +19,7 @@ pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
     pub(super) profile_type: String,
     /// The processes with their push times. Empty if there are no profiles.
-    pub(super) processes: Vec<ProcessPushHistory>,
+    pub(super) processes: Vec<PushHistoryOfProcess>,
     pub(super) sample_labels: SampleLabelNames,
 }
 

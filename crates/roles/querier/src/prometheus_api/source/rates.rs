@@ -9,7 +9,7 @@ mod windows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory};
+use flamelake_analysis::reading::{ConsecutivePushes, PushHistoryOfProcess};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
@@ -298,7 +298,7 @@ impl Weighing {
     ///
     /// A total of 0 is included if the selector matches the process, so that an idle process gets the rate 0. A total other than 0 is
     /// included only if no samples were read (`has_totals`). Otherwise the samples already contain that value, and it would count twice.
-    fn totals(&self, pushes: &Pushes, process: &ProcessPushHistory) -> Arc<[TimedValue]> {
+    fn totals(&self, pushes: &Pushes, process: &PushHistoryOfProcess) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
         let is_needed = |period: &&ConsecutivePushes| if period.sum == 0 { keeps_zeros } else { self.has_totals };
         let periods = process.periods.iter().filter(is_needed);

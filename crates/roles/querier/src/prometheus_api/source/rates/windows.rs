@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory};
+use flamelake_analysis::reading::{ConsecutivePushes, PushHistoryOfProcess};
 use flamelake_model::label_name;
 use flamelake_promql::{EvaluationTimes, TimedValue};
 
@@ -97,13 +97,13 @@ impl Spans {
     /// A profile arrives only after it has ended, so every graph would drop near the present. To avoid that, the last period of a process
     /// is extended until its next profile is overdue. It is not extended if the process has sent only one profile, or if a new process of
     /// the service has replaced it.
-    pub(super) fn new(processes: &[ProcessPushHistory], now_ms: i64) -> Self {
+    pub(super) fn new(processes: &[PushHistoryOfProcess], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
             let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
             *newest = process.periods.first().map_or(*newest, |period| period.first_ms.max(*newest));
         }
-        let spans = |process: &ProcessPushHistory| {
+        let spans = |process: &PushHistoryOfProcess| {
             let mut spans: Vec<Span> = process.periods.iter().map(Span::of).collect();
             if let (Some(span), Some(period)) = (spans.last_mut(), process.periods.last()) {
                 let duration_ms = period.duration_ns / 1_000_000 / period.pushes.max(1) as i64;
@@ -147,7 +147,7 @@ impl Spans {
     }
 }
 
-fn service_of(process: &ProcessPushHistory) -> &str {
+fn service_of(process: &PushHistoryOfProcess) -> &str {
     process.labels.value_or_empty(label_name::SERVICE_NAME)
 }
 
