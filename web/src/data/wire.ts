@@ -9,7 +9,7 @@ export interface components {
             active: number;
             /**
              * Format: uint
-             * @description The configured limit for the number in `active`. 0 means no limit, in which case the server stops counting at 2,000,000.
+             * @description The tenant's limit for `active`, which counts either its active services or its active series. 0 means no limit, in which case the server stops counting at 2,000,000.
              */
             limit: number;
         };
@@ -117,7 +117,7 @@ export interface components {
             services: components["schemas"]["ActiveCount"];
             /**
              * Format: uint
-             * @description The number of additional series that differ from another series only in per-thread or similar labels, such as `thread.id`.
+             * @description The number of active series that have a per-thread or similar label, such as `thread.id`. The count in `series` ignores such labels.
              */
             thread_series: number;
         };
@@ -125,7 +125,7 @@ export interface components {
         Ceiling: {
             /**
              * Format: double
-             * @description The measured change in cost. If the baseline and the candidate are known to have had the same load, it is the change of the total cost. Otherwise it is the change of the function that may have grown most.
+             * @description The measured change in cost, to which the margin of error is added to get `high`. If the load is known to be the same, this is the change of the total cost. Otherwise it is the change of the function whose confidence interval reaches highest.
              */
             change: number;
             /**
@@ -351,7 +351,7 @@ export interface components {
             per_profile: boolean;
             /** @description The functions whose growth counts as a regression, and so can fail a CI check. The function that explains the most comes first. If there were too few profiles for a test, their growth may be chance. Older servers do not send this list. */
             regressions: components["schemas"]["Grown"][] | null;
-            /** @description The verdict on the candidate. A failing verdict is set for a regression, unless the first function in `changed` that grew already describes that regression completely. A passing verdict is set only if two versions of a service are compared, and there are enough earlier profiles. */
+            /** @description The pass or fail verdict on the candidate, if there is one. A regression gives `fail`. Outside a check of a release, that verdict is omitted if the first grown function in `changed` already describes the regression completely. `pass` requires two versions of a service, and enough older profiles to know how the service normally varies. */
             release?: components["schemas"]["ReleaseJudgement"] | null;
             /** @description Whether the baseline and the candidate are known to have had the same load, as in a benchmark. */
             same_load: boolean;
@@ -481,7 +481,7 @@ export interface components {
             expected_done_at_ms?: number | null;
             /**
              * Format: int64
-             * @description When the cut-off point of the delete request was set, in Unix milliseconds. Profiles that are pushed after that point are not deleted.
+             * @description The cut-off time of the delete request, in Unix milliseconds. Profiles that are pushed after the cut-off are not deleted, even if they match.
              */
             fenced_at_ms?: number | null;
             id: string;
@@ -639,11 +639,11 @@ export interface components {
         Explanation: {
             /** @description The application function that calls the library, if the blamed function is a small part deep within that library. Otherwise it is empty. */
             called_by: string;
-            /** @description A new callee that has much of the additional cost. It can be empty. */
+            /** @description A function that the blamed function now calls but did not call before, and that has much of the additional cost. Empty if there is no such callee. */
             calls: string;
             /** @description The activity of the language runtime that accounts for most of the function's additional cost, such as garbage collection. Not set if there is no such activity. */
             cause: components["schemas"]["RuntimeWork"] | null;
-            /** @description The callee that the new one has replaced. It can be empty. */
+            /** @description The former callee that the new callee in `calls` has replaced. Empty if there is no such callee. */
             in_place_of: string;
             /** @description The source line to look at. It is the line that calls the function named in `calls` or `spent_in`. If both are empty, it is the first line of the blamed function. */
             place: components["schemas"]["Place"] | null;
@@ -755,7 +755,7 @@ export interface components {
             total: number;
         };
         FindingParameters: {
-            /** @description The start of the time range for which findings are refreshed. Default: a day before `until`. */
+            /** @description For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse. Default: a day before `until`. */
             from?: string;
             /** @description The id of the finding to dismiss or restore. */
             id?: string;
@@ -769,9 +769,9 @@ export interface components {
             service?: string;
             /** @description Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`. */
             state?: string;
-            /** @description The end of the time range for which findings are refreshed. Default: now. */
+            /** @description For a request to refresh the findings (the problems that the server detects by itself): the end of the time range to analyse. Default: now. */
             until?: string;
-            /** @description The version of a deployed service. Together with `service`, it selects exactly one release of that service, and the response then includes the field `markdown`. */
+            /** @description The version of a deployed service. Together with `service`, it selects one release. The response then includes the verdict on that release in the field `markdown`, for a comment on a pull request. */
             version?: string;
         };
         /**
@@ -966,7 +966,7 @@ export interface components {
             together: number;
             /**
              * Format: double
-             * @description The number to show.
+             * @description The main number to show. A rate or a sum is that of all processes together. An average, such as memory in use, is per process.
              */
             value: number;
             /** @description The unit of `value`, such as `cores`, `bytes/s` or `bytes`. */
@@ -1170,7 +1170,7 @@ export interface components {
             tenants: string[];
         };
         /**
-         * @description How the value of a `AggregatedProfileValue` is aggregated: as a rate, an average or a sum. `rate`: An amount, such as CPU time, per second. Only the time that is covered by profiles counts. `average`: The average of a snapshot value, such as memory in use. It is averaged over the pushes of each process, and then over the processes. `sum`: The plain sum. It is used for amounts, such as CPU time, whose profiles have no duration.
+         * @description How the value of an `AggregatedProfileValue` is aggregated: as a rate, an average or a sum. `rate`: An amount, such as CPU time, per second. Only the time that is covered by profiles counts. `average`: The average of a snapshot value, such as memory in use. It is averaged over the pushes of each process, and then over the processes. `sum`: The plain sum. It is used for amounts, such as CPU time, whose profiles have no duration.
          * @enum {string}
          */
         Measure: "rate" | "average" | "sum";
@@ -1253,7 +1253,7 @@ export interface components {
             text: string;
         };
         /**
-         * @description Why a function that costs more is not blamed. `too_small`: The additional cost is below the reporting threshold. `replaced`: The additional cost is in new functions that replace old ones, as after a rename. The caller of the old and the new functions is judged instead. `constant_work`: The function costs the same per process as before, like a timer. Its share of the total rose only because the load fell. `unclear_work`: The growth may be due to more requests. The other functions changed too unevenly to estimate the change in traffic. `not_lasting`: The growth does not show throughout the candidate's time range. `moved`: The cost has moved here from other functions. `outweighed`: Other functions that serve the same requests became cheaper, which makes up for most of the growth. `warm_up`: The program is still warming up. `noise`: The growth is within the random variation. `faster_neighbour`: The traffic was estimated mostly from one other function. That function may have become faster, which would make this one only seem slower. `odd_process`: Too few processes show the growth. `all_alike`: All functions grew by about the same factor. `other`: A reason that was added in a newer version of Flamelake.
+         * @description The reason why a function's higher cost is not reported as a regression. `too_small`: The additional cost is below the reporting threshold. `replaced`: The additional cost is in new functions that replace old ones, as after a rename. The caller of the old and the new functions is judged instead. `constant_work`: The function costs the same per process as before, like a timer. Its share of the total rose only because the load fell. `unclear_work`: The growth may be due to more requests. The other functions changed too unevenly to estimate the change in traffic. `not_lasting`: The growth does not show throughout the candidate's time range. `moved`: The cost has moved here from other functions. `outweighed`: Other functions that serve the same requests became cheaper, which makes up for most of the growth. `warm_up`: The program is still warming up. `noise`: The growth is within the random variation. `faster_neighbour`: The traffic was estimated mostly from one other function. That function may have become faster, which would make this one only seem slower. `odd_process`: Too few processes show the growth. `all_alike`: All functions grew by about the same factor. `other`: A reason that was added in a newer version of Flamelake.
          * @enum {string}
          */
         Objection: "too_small" | "replaced" | "constant_work" | "unclear_work" | "not_lasting" | "moved" | "outweighed" | "warm_up" | "noise" | "faster_neighbour" | "odd_process" | "all_alike" | "other";
@@ -1347,7 +1347,7 @@ export interface components {
             text: string;
         };
         /**
-         * @description Whether pushed profiles were refused, dropped or stored. `refused`: The push failed. `dropped`: The push succeeded, but the profiles were not stored. `stored`: The profiles were stored, but not entirely as they were sent.
+         * @description Whether pushed profiles were refused, dropped or stored. `refused`: The push failed. `dropped`: The push succeeded, but the profiles were not stored. `stored`: The profiles were stored, but the server changed them or left parts out.
          * @enum {string}
          */
         PushOutcome: "refused" | "dropped" | "stored";
@@ -1411,7 +1411,7 @@ export interface components {
             together: number;
             /**
              * Format: double
-             * @description The number to show.
+             * @description The main number to show. A rate or a sum is that of all processes together. An average, such as memory in use, is per process.
              */
             value: number;
             /** @description The unit of `value`, such as `cores`, `bytes/s` or `bytes`. */
@@ -1452,7 +1452,7 @@ export interface components {
             regex?: string;
             /** @description Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates. */
             spanId?: string[];
-            /** @description The terms of a stack filter. The response repeats the filter, so that a client can verify that it was applied. */
+            /** @description Filters that select stacks or hide stack frames, such as `focus=MATCH` or `hide=MATCH`. The response repeats them, so that a client can verify that they were applied. */
             stacks?: string[];
             /** @description The time between two points, in seconds or as a duration such as `15s`. A series may have at most 11,000 points. The series of all groups or functions may have at most 2,000,000 values together. */
             step?: string;
@@ -1499,7 +1499,7 @@ export interface components {
             /** Format: uint64 */
             samples: number;
         };
-        /** @description One case in which pushed profiles were refused, dropped or changed. */
+        /** @description A record of pushed profiles that the server refused, dropped or changed, with the time and the reason. */
         Refusal: {
             /** Format: uint64 */
             bytes: number;
@@ -1596,7 +1596,7 @@ export interface components {
             /** @description `pass` or `fail`. */
             verdict: components["schemas"]["Verdict"];
         };
-        /** @description The response of `GET /api/v1/releases?service=&version=&limit=`.  If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is `pending`, or `not_judged` if the service has no version label or is not watched. */
+        /** @description The response of `GET /api/v1/releases?service=&version=&limit=`.  If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is `pending`. It is `not_judged` instead if the service has no version label, or is not checked for findings in the background. */
         ReleaseList: {
             /** @description The newest release comes first. */
             releases: components["schemas"]["Release"][];
@@ -1784,7 +1784,7 @@ export interface components {
             profileId?: string[];
             /** @description Keeps only the samples of these spans. If you select spans or traces, the response has sums instead of rates. */
             spanId?: string[];
-            /** @description The terms of a stack filter. The response repeats the filter, so that a client can verify that it was applied. */
+            /** @description Filters that select stacks or hide stack frames, such as `focus=MATCH` or `hide=MATCH`. The response repeats them, so that a client can verify that they were applied. */
             stacks?: string[];
             traceId?: string[];
         };
@@ -1818,7 +1818,7 @@ export interface components {
         SenderList: {
             senders: components["schemas"]["RefusedSender"][];
         };
-        /** @description The body of an error. */
+        /** @description The JSON body of an error response from the HTTP API. */
         ServerError: {
             /** @description The code of the Connect protocol, such as `invalid_argument`. */
             code: string;
@@ -2006,7 +2006,7 @@ export interface components {
             tenants: string[];
         };
         /**
-         * @description The category of a kind of measurement. An overview lists the topics in this order. `cpu`: Time on a CPU. `waiting`: Any other time: locks, channels, input and output, or wall-clock time. `allocations`: Memory that was allocated. `memory`: Memory in use. `goroutines`: The number of goroutines. `other`: Anything else.
+         * @description The category of a kind of measurement. An overview lists the topics in this order. `cpu`: Time on a CPU. `waiting`: Time other than CPU time: waiting for locks, channels or I/O, and wall-clock time. `allocations`: Memory that was allocated. `memory`: Memory in use. `goroutines`: The number of goroutines. `other`: Anything else.
          * @enum {string}
          */
         Topic: "cpu" | "waiting" | "allocations" | "memory" | "goroutines" | "other";
@@ -2119,7 +2119,7 @@ export interface components {
             query_ms: number;
             /**
              * Format: uint64
-             * @description The number of stored samples and profiles that the queries read.
+             * @description The number of stored rows that the queries read. A row is a sample or a profile.
              */
             query_rows: number;
             /** @description Profiles that were not stored, by reason. */
