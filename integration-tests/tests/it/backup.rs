@@ -230,7 +230,7 @@ async fn a_mistake_or_damage_does_not_overwrite_a_backup() -> anyhow::Result<()>
     run("backup", &storage, &backup).await?;
     expect_refusal("backup", &storage, &storage, "data of a server").await?;
     expect_refusal("backup", &storage, &Vec::new(), "specify the location of the backup").await?;
-    expect_refusal("backup typo", &storage, &backup, "no tenant typo").await?;
+    expect_refusal("backup typo", &storage, &backup, "has no tenant of that name").await?;
     expect_refusal("restore", &backup, &storage, "is a backup").await?;
     expect_refusal("backup", &folder(&other.data_folder()), &backup, "none of the backup's tenants").await?;
     for to in [&backup, &folder(&to.path().join("new"))] {
@@ -270,7 +270,7 @@ async fn compactors_export_how_the_last_backup_ended() -> anyhow::Result<()> {
     wait_until("the default age", async || Ok(read(&server, "age_max").await? == 36.0 * 3600.0)).await?;
     let success_s = read(&server, "last_success_timestamp").await?;
     ensure!(success_s >= began_s && read(&server, "last_failure_timestamp").await? == 0.0);
-    expect_refusal("backup typo", &storage, &backup, "no tenant typo").await?;
+    expect_refusal("backup typo", &storage, &backup, "has no tenant of that name").await?;
     wait_until("the failure", async || Ok(read(&server, "last_failure_timestamp").await? >= success_s)).await?;
     ensure!(read(&server, "last_success_timestamp").await? == success_s);
     run("backup", &storage, &backup).await?;

@@ -55,10 +55,7 @@ async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<(
                 "SelectMergeStacktraces" => {
                     ensure!(answer["flamegraph"]["total"] == *total, "{status} {}", answer["message"])
                 }
-                _ => ensure!(
-                    status == 200 || answer["message"].to_string().contains("select fewer services"),
-                    "{answer}"
-                ),
+                _ => ensure!(status == 200 || answer["message"].to_string().contains("fewer services"), "{answer}"),
             }
         }
         // Measure only the growth: an idle server's memory is mostly its own executable, whose pages the kernel can reclaim.
@@ -92,7 +89,7 @@ async fn a_ranking_of_very_many_functions_stays_within_the_limit() -> anyhow::Re
     let idle = server.memory_bytes()?;
     let path = format!("/api/v1/functions/series?query={CPU}%7B%7D&from=now-1h&limit=3");
     let body = server.client().get_text(&path).await?;
-    ensure!(body.contains("select fewer services"), "{body}");
+    ensure!(body.contains("fewer services"), "{body}");
     let grown = server.peak_memory_bytes()? - idle;
     ensure!(grown < LIMIT_MIB << 20, "the process grew by {} MiB", grown >> 20);
     Ok(())

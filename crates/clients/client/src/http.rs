@@ -241,7 +241,7 @@ impl Client {
         let status = response.status();
         match parse_error(content_type(response), response.body()) {
             Some(refusal) => refusal.into(),
-            None => anyhow!("the server at {base} returned {status} without a Flamelake error message: check that this URL points to the public port of a Flamelake server (4040 by default)").into(),
+            None => anyhow!("{base} returned {status} without a Flamelake error message: check that this URL points to the public port of a Flamelake server (4040 by default)").into(),
         }
     }
 

@@ -58,7 +58,7 @@ async fn a_query_that_has_given_way_is_not_starved_by_later_ones() {
 async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
     let budget = budget(MemoryPressure::unlimited());
     let error = grow(&budget, 129).await.unwrap_err().to_string();
-    assert!(error.contains("128 MiB") && error.contains("select fewer services"), "{error}");
+    assert!(error.contains("128 MiB") && error.contains("Select fewer services"), "{error}");
     assert_eq!((budget.reserved_bytes(), budget.restarted_and_refused_query_counts()), (0, (1, 1)));
 }
 
