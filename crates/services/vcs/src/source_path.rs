@@ -56,7 +56,7 @@ pub(crate) fn candidate_locations(requested: &FileRequest) -> Result<Vec<FileLoc
         locations.push(own(rest));
     }
     locations.push(own(&local));
-    // A program that was built in a Git clone has absolute paths, such as `/home/me/REPOSITORY/cmd/main.go`. Also try the part after the
+    // A program that was built in a Git clone has absolute paths, such as `/src/REPOSITORY/cmd/main.go`. Also try the part after the
     // folder that is named like the repository.
     if requested.local_path.starts_with('/')
         && let Some(at) = local.iter().rposition(|part| part == name)
