@@ -21,6 +21,15 @@ pub fn now_ns() -> i64 {
     i64::try_from(since.as_nanos()).expect("before the year 2262")
 }
 
+/// The start of the minute that began `minutes` minutes before the current one, in Unix nanoseconds.
+///
+/// The compactor merges only blocks of one time window, and windows end on whole minutes. So profiles within one minute are merged at any
+/// time of day, while profiles at 19:59 and 20:00 are not.
+pub fn start_of_past_minute_ns(minutes: i64) -> i64 {
+    const MINUTE_NS: i64 = 60_000_000_000;
+    (now_ns() / MINUTE_NS - minutes) * MINUTE_NS
+}
+
 /// Builds a gzip-compressed CPU profile from folded stacks.
 pub fn cpu_profile(folded: &str, time_ns: i64) -> Vec<u8> {
     ProfileBuilder::cpu().folded_stacks(folded).time_ns(time_ns).gzip()

@@ -5,18 +5,17 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::CPU;
-use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, server};
+use flamelake_integration_tests::pushes::{push, start_of_past_minute_ns};
+use flamelake_integration_tests::{
+    Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, server, wait_until,
+};
 use flamelake_testkit::tools;
 use serde_json::Value;
 
-const MINUTE_NS: i64 = 60_000_000_000;
-/// The maximum number of polls, 100 ms apart.
-const TRIES: usize = 300;
+const SECOND_NS: i64 = 1_000_000_000;
 
 /// Runs `flamelake` with the folder of `python` first on `PATH`. Returns whether it succeeded, its stdout and its stderr.
 fn flamelake(python: &Path, arguments: &[&str]) -> anyhow::Result<(bool, String, String)> {
@@ -52,7 +51,7 @@ fn close(one: &BTreeMap<String, Vec<f64>>, other: &BTreeMap<String, Vec<f64>>) -
 }
 
 /// Pushes two versions of one service, with recursion, and a second service, then flushes them into one block.
-async fn push_round(server: &Server, round: i64) -> anyhow::Result<()> {
+async fn push_round(server: &Server, minute_ns: i64, round: i64) -> anyhow::Result<()> {
     for (service, version, folded) in [
         ("shop", "1", "main;serve;work 300\nmain;serve;work;help;work 50\nmain;gc 30\nmain 7"),
         ("shop", "2", "main;serve;work 100\nmain;serve;cache 60\nmain;gc 90"),
@@ -66,7 +65,7 @@ async fn push_round(server: &Server, round: i64) -> anyhow::Result<()> {
                 format!("{stack};f{round} {}", value.parse::<i64>().unwrap_or(0) * (round + 1) * 10_000_000)
             })
             .collect();
-        let profile = cpu_profile(&folded.join("\n"), now_ns() - (10 + round) * MINUTE_NS);
+        let profile = cpu_profile(&folded.join("\n"), minute_ns + round * 15 * SECOND_NS);
         push(&server.client(), &push_request(&labels, vec![(profile, "")])).await??;
     }
     server.flush().await
@@ -145,8 +144,9 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
     let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let (ok, _, said) = flamelake(&python, &["sql", "SELECT 1", &dir])?;
     ensure!(!ok && said.contains("has no stored profiles"), "{said}");
+    let minute_ns = start_of_past_minute_ns(10);
     for round in 0..3 {
-        push_round(&server, round).await?;
+        push_round(&server, minute_ns, round).await?;
     }
     ensure!(live_blocks(&server, &python)?.contains("3 live blocks"));
     compare(&server, &python)?;
@@ -170,15 +170,11 @@ async fn sql_answers_what_the_api_answers() -> anyhow::Result<()> {
 
     server.set_flags(&["compactor.compaction-interval=100ms".to_owned()]);
     server.restart().await?;
-    for _ in 0..TRIES {
-        if live_blocks(&server, &python)?.contains("1 live blocks") {
-            let folders = std::fs::read_dir(server.data_folder().join("tenants/anonymous/blocks"))?.count();
-            ensure!(folders == 4, "the replaced blocks are to lie there still: {folders}");
-            return compare(&server, &python);
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    bail!("the blocks were not merged: {}", live_blocks(&server, &python)?)
+    let is_merged = async || Ok(live_blocks(&server, &python)?.contains("1 live blocks"));
+    wait_until("the three blocks are merged into one", is_merged).await?;
+    let folders = std::fs::read_dir(server.data_folder().join("tenants/anonymous/blocks"))?.count();
+    ensure!(folders == 4, "the three replaced blocks must still be stored beside the new one, found {folders} folders");
+    compare(&server, &python)
 }
 
 /// Types `keys` into `flamelake sql` in a pseudo-terminal, and returns what the terminal shows.
@@ -226,7 +222,7 @@ async fn what_was_pushed_just_now_is_seen_and_a_prompt_takes_statements() -> any
 #[tokio::test]
 async fn who_has_no_duckdb_is_told_where_to_get_one() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    push_round(&server, 0).await?;
+    push_round(&server, start_of_past_minute_ns(10), 0).await?;
     let dir = format!("--storage.filesystem.dir={}", server.data_folder().display());
     let output = Command::new(server::binary_path()?).args(["sql", "SELECT 1", &dir]).env("PATH", "").output()?;
     let said = String::from_utf8_lossy(&output.stderr);
