@@ -2,6 +2,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, PER_WORKER, test as base, uiOf } from '../fixtures.mjs';
 import { isFirefox } from '../firefox.mjs';
 import { expectAccessible } from '../page.mjs';
@@ -9,8 +10,19 @@ import { pprof, push } from '../seed.mjs';
 import { generateToken, startServer } from '../server.mjs';
 
 const HTML = '<img src=x onerror=alert(1)>';
+const DAY_MS = 86_400_000;
+/** How long the tests of this file may take on a slow machine. */
+const MIDNIGHT_MARGIN_MS = 300_000;
+
+/** Sleeps past midnight UTC if it is near. The tests read today's and this month's usage, so the date must not change while they run. */
+async function avoidMidnight() {
+  const leftMs = DAY_MS - (Date.now() % DAY_MS);
+  // A timer can fire slightly early.
+  if (leftMs < MIDNIGHT_MARGIN_MS) await sleep(leftMs + 1000);
+}
 
 async function provideService({}, use) {
+  await avoidMidnight();
   const root = generateToken('*', 'admin');
   const { url, folder, stop } = await startServer({ files: { tokens: root.line }, flags: ['--auth.multitenancy-enabled=true', '--auth.tokens-file=tokens', '--findings.enabled=false'] });
   try {
@@ -34,7 +46,7 @@ async function provideService({}, use) {
   }
 }
 
-const test = base.extend({ server: [provideService, PER_WORKER] });
+const test = base.extend({ server: [provideService, { ...PER_WORKER, timeout: PER_WORKER.timeout + MIDNIGHT_MARGIN_MS }] });
 const rowsOf = (page, name) => page.getByRole('region', { name, exact: true }).locator('tbody tr');
 
 for (const colorScheme of ['light', 'dark']) {
