@@ -14,7 +14,7 @@ use flamelake_api::querier::v1::{ProfileTypesRequest, ProfileTypesResponse};
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::client::RpcResult;
 use flamelake_integration_tests::{
-    Client, Protocol, Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, server,
+    Client, Protocol, Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, server, wait_until,
 };
 use serde_json::json;
 
@@ -189,15 +189,18 @@ async fn the_file_is_read_again_and_a_broken_one_changes_nothing() -> anyhow::Re
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(answers(&first).await? == 200);
-    ensure!(server.log().contains("auth.tokens-file line 2") && !server.log().contains("flk_pasted"));
+    // The server sets the metric before it logs the error.
+    wait_until("the error is logged", async || Ok(server.log().contains("auth.tokens-file line 2"))).await?;
+    ensure!(!server.log().contains("flk_pasted"));
 
     std::fs::write(&file, "")?;
     let second = generate_token(&file, "anonymous", "query")?;
     while answers(&second).await? != 200 {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ensure!(answers(&first).await? == 401 && !bad().await?);
-    Ok(())
+    ensure!(answers(&first).await? == 401);
+    // The server uses the new tokens before it sets the metric.
+    wait_until("the file is reported as valid", async || Ok(!bad().await?)).await
 }
 
 #[tokio::test]

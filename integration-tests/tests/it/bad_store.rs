@@ -15,6 +15,9 @@ use rand::rngs::StdRng;
 
 /// Roughly how long the server runs after each start.
 const LIFE: Duration = Duration::from_secs(5);
+/// The minimum and maximum number of starts with storage faults.
+const LIVES_MIN: usize = 3;
+const LIVES_MAX: usize = 12;
 const FLUSHED_WITHIN: Duration = Duration::from_secs(120);
 
 /// Starts the server with storage faults. A fault can abort the start, so this retries as a supervisor would.
@@ -37,7 +40,7 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
     let pushers = BackgroundPushers::start(&server, 3);
     let mut flushes = 0.0;
     let mut failures = 0.0;
-    for _ in 0..3 {
+    for life in 1..=LIVES_MAX {
         server.kill()?;
         launch(&mut server, faults, &mut rng).await?;
         let until = Instant::now() + random_duration_around(&mut rng, LIFE);
@@ -49,6 +52,10 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
         flushes += server.metric("flamelake_ingester_flushes_total").await?;
         failures += server.metric("flamelake_ingester_flush_failures_total").await?;
         pushers.ledger().verify(&server.client()).await?;
+        // A busy machine attempts so few flushes that all of them may succeed or fail by chance. It then needs more starts.
+        if life >= LIVES_MIN && flushes > 0.0 && failures > 0.0 {
+            break;
+        }
     }
     println!("flushes {flushes}, failed {failures}");
     ensure!(flushes > 0.0, "no flush came through");
