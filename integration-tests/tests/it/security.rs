@@ -177,15 +177,16 @@ fn data(folder: &tempfile::TempDir) -> String {
     format!("--storage.filesystem.dir={}", folder.path().join("data").display())
 }
 
-/// Sends raw bytes, then reads until the server closes the connection or is silent for two seconds. Returns the response and whether the
-/// connection was closed.
+/// Sends raw bytes, then reads until the server closes the connection or falls silent. Returns the response and whether the connection
+/// was closed.
 async fn raw(server: &Server, request: &str) -> anyhow::Result<(String, bool)> {
     let mut stream = TcpStream::connect(server.url().trim_start_matches("http://")).await?;
     stream.write_all(request.as_bytes()).await?;
     let mut answer = Vec::new();
     let mut piece = [0; 4096];
     loop {
-        match tokio::time::timeout(Duration::from_secs(2), stream.read(&mut piece)).await {
+        // A busy machine can take seconds to respond. This wait stays below the server's idle timeouts, which also close the connection.
+        match tokio::time::timeout(Duration::from_secs(20), stream.read(&mut piece)).await {
             Err(_) => return Ok((String::from_utf8_lossy(&answer).into_owned(), false)),
             Ok(Ok(0) | Err(_)) => return Ok((String::from_utf8_lossy(&answer).into_owned(), true)),
             Ok(Ok(read)) => answer.extend_from_slice(&piece[..read]),
@@ -243,7 +244,8 @@ async fn no_request_hides_in_the_body_of_another() -> anyhow::Result<()> {
     ensure!(server.metric("flamelake_ingester_flushes_total").await? == 0.0, "a hidden request was obeyed");
     // Two valid pipelined requests still get two responses.
     let ready = "GET /ready HTTP/1.1\r\nHost: x\r\n\r\n";
-    let (answer, _) = raw(&server, &format!("{ready}{ready}")).await?;
+    let last = "GET /ready HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let (answer, _) = raw(&server, &format!("{ready}{last}")).await?;
     ensure!(statuses(&answer) == ["200", "200"], "{answer}");
     ensure!(server.logged_errors().is_empty(), "{:#?}", server.logged_errors());
     Ok(())
@@ -301,10 +303,11 @@ async fn slow_heads_and_bodies_are_cut_off() -> anyhow::Result<()> {
             format!("{post}Content-Type: application/grpc\r\nContent-Length: 100\r\n\r\n1"),
         ),
     ] {
+        // Read the clock before connecting, because the server's timeout can start as soon as it accepts the connection.
+        let begun = Instant::now();
         let mut stream = TcpStream::connect(server.url().trim_start_matches("http://")).await?;
         stream.write_all(begin.as_bytes()).await?;
         let dribbles = what.starts_with("a head");
-        let begun = Instant::now();
         let mut answer = [0; 1024];
         let closed = async {
             loop {

@@ -82,10 +82,11 @@ fn prepare(folder: &Path) -> anyhow::Result<(Shell, ServerOptions)> {
     let (token, line) = text.split_once('\n').context("two lines")?;
     std::fs::write(folder.join("tokens"), line)?;
     std::fs::write(folder.join("limits"), "overrides: {acme: {ingestion_rate_mb: 7, retention_period: 40d}}")?;
+    // The timestamps count forwards, because `avoid_midnight` may have returned in the first millisecond of a month.
     for number in 0..10 {
         std::fs::write(
             folder.join(format!("{number}.pb")),
-            cpu_profile("main;secret_work 5", now_ns() - number * 1_000_000),
+            cpu_profile("main;secret_work 5", now_ns() + number * 1_000_000),
         )?;
     }
     let [tokens, limits] = [("auth.tokens-file", "tokens"), ("runtime-config.file", "limits")]
