@@ -68,6 +68,15 @@ class Api:
         return json.loads(text)
 
 
+def wait_for_finding(call: Api) -> str:
+    """Returns the id of a finding. A request checks new services for two seconds at most, so on a busy machine it can return no findings."""
+    deadline = time.monotonic() + 120
+    while not (findings := call("list_findings")["findings"]):
+        assert time.monotonic() < deadline, "list_findings returned no findings for two minutes"
+        time.sleep(0.1)
+    return str(findings[0]["id"])
+
+
 def call_queries(call: Api) -> None:
     cpu, by_id = {"query": "cpu{}"}, {"query": exercised.TYPE + "{}"}
     for suffix in ("", "_by_form"):
@@ -81,7 +90,7 @@ def call_queries(call: Api) -> None:
     assert call("find_functions", q="pay", shares="true", **by_id)["functions"]
     assert call("get_function_series", groupBy="version", **by_id)["functions"]
     assert call("compare", {**COMPARISON, "all_functions": True})["changed"][0]["function"] == "main.pay"
-    finding = call("list_findings")["findings"][0]["id"]
+    finding = wait_for_finding(call)
     for name in ("dismiss_finding", "restore_finding"):
         call(name, id=finding)
     call("refresh_findings")
@@ -135,7 +144,15 @@ def call_operators(call: Api) -> None:
     assert call("list_tenants")["tenants"][0]["removal"]
 
 
+def avoid_midnight() -> None:
+    """Sleeps until midnight UTC if that is less than three minutes away, because the usage report is empty when a new month begins."""
+    seconds_left = 86_400 - time.time() % 86_400
+    if seconds_left < 180:
+        time.sleep(seconds_left)
+
+
 def main() -> None:
+    avoid_midnight()
     with start_server() as (url, token):
         call = Api(url, token)
         call("put_tenant", {"title": "Acme"}, tenant=TENANT)

@@ -10,7 +10,7 @@ use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::prometheus::{Prometheus, Samples};
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request};
+use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request, wait_until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
@@ -231,8 +231,9 @@ async fn kill_queriers_in_turn(cluster: &mut Cluster) -> anyhow::Result<()> {
     let while_dead = Duration::from_secs(4 * STEP as u64);
     tokio::time::sleep(while_dead).await;
     for name in ["querier-0", "querier-1"] {
-        let sent = cluster.server(name).metric("flamelake_rules_samples_total").await?;
-        ensure!(sent > 0.0, "{name} owns no tenant: take others");
+        let what = format!("{name} sends samples; if it owns no tenant, choose other tenant names");
+        let querier = cluster.server(name);
+        wait_until(&what, async || Ok(querier.metric("flamelake_rules_samples_total").await? > 0.0)).await?;
     }
     for name in ["querier-0", "querier-1", "querier-0"] {
         cluster.server(name).kill()?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
-use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server};
+use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu, server, wait_until};
 use flamelake_testkit::certificates::TestCertificateAuthority;
 
 /// The TLS files that all processes of a test are configured with. The tests replace their contents.
@@ -109,10 +109,10 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
     while !bad().await? {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    ensure!(
-        server.log().contains("cannot reload an invalid file; its last valid version stays in use")
-            && !server.log().contains("PRIVATE KEY")
-    );
+    // The server sets the metric before it logs the error.
+    let message = "cannot reload an invalid file; its last valid version stays in use";
+    wait_until("the error is logged", async || Ok(server.log().contains(message))).await?;
+    ensure!(!server.log().contains("PRIVATE KEY"));
 
     // A plain HTTP request immediately gets an error that says to use TLS.
     let plain = Client::new(&server.url().replace("https://", "http://"));
