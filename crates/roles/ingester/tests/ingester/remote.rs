@@ -195,7 +195,8 @@ async fn a_call_that_nobody_waits_for_stops() {
     call.abort();
     until(&given_up, 1).await;
 
-    let hasty = remote(address, PeerConfig { query_timeout: Duration::from_millis(50), ..PeerConfig::default() });
+    // The query must reach the ingester before it times out, even on a busy machine.
+    let hasty = remote(address, PeerConfig { query_timeout: Duration::from_secs(2), ..PeerConfig::default() });
     let error = hasty.query(query_request()).await.unwrap_err();
     assert!(matches!(error.code, ErrorCode::DeadlineExceeded | ErrorCode::Unavailable), "{error}");
     until(&given_up, 2).await;

@@ -116,9 +116,11 @@ fn no_time_is_invented_or_counted_twice() {
 
     for version in [1, 2] {
         let length = version * SECOND / 10;
+        // Read the clock once, so that the profiles cover exactly a minute. With 30 ms more, the rate below would be 0.00999.
+        let start_ns = ago(600 - 100 * version);
         let run = |at: i64| {
             ProfileBuilder::cpu()
-                .time_ns(ago(600 - 100 * version - 10 * at))
+                .time_ns(start_ns + 10 * at * SECOND)
                 .duration_ns(length)
                 .add_sample("work", &[length])
                 .encode_uncompressed()
