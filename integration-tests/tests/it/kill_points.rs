@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::ledger::BackgroundPushers;
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -38,6 +38,8 @@ async fn run(who: &str, writes: &[&str], nth_max: u32, flags: &[&str]) -> anyhow
     let mut server = Server::start(options).await?;
     let pushers = BackgroundPushers::start(&server, 3);
     tokio::time::sleep(Duration::from_millis(500)).await;
+    // The checks below fail without an acknowledged push, and the first kill point may come before the next one.
+    wait_until("a push is acknowledged", async || Ok(pushers.ledger().acknowledged_count() > 0)).await?;
     server.kill()?;
     let mut points: Vec<(&str, &str)> =
         writes.iter().flat_map(|write| [(*write, "abort-before"), (*write, "abort-after")]).collect();
