@@ -91,11 +91,18 @@ impl StackSums {
     pub(crate) fn add_all(&mut self, stacks: &[u32], values: &[i64], positive: bool) -> bool {
         let mut samples = stacks.iter().zip(values).filter(|(_, value)| !positive || **value > 0);
         if let Self::Listed { parts, stacks: count } = self {
-            parts.extend(samples.map(|(stack, value)| (*stack, *value)).filter(|(stack, _)| stack < count));
-            let is_in_range = stacks.iter().all(|stack| stack < count);
+            // Check all samples first. They can then usually be copied without a branch for each one.
+            if stacks.iter().copied().max().is_some_and(|largest| largest >= *count) {
+                return false;
+            }
+            if positive && values.iter().any(|value| *value <= 0) {
+                parts.extend(samples.map(|(stack, value)| (*stack, *value)));
+            } else {
+                parts.extend(stacks.iter().copied().zip(values.iter().copied()));
+            }
             let listed = parts.len() as u64;
             self.densify_if_cheaper(listed);
-            return is_in_range;
+            return true;
         }
         while let Self::Sparse { .. } = self {
             let Some((stack, value)) = samples.next() else { return true };

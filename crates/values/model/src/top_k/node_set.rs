@@ -22,14 +22,16 @@ struct Word {
 impl NodeSet {
     /// Builds a set from node ids below `node_count`. They may be in any order and may repeat.
     pub(super) fn from_nodes(nodes: impl Iterator<Item = u32>, node_count: usize) -> Self {
-        let mut words = vec![Word::default(); node_count.div_ceil(32)];
+        // The bitmap is filled in its final allocation, because converting a `Vec` to an `Arc` would copy it.
+        let mut shared_words: Arc<[Word]> = std::iter::repeat_n(Word::default(), node_count.div_ceil(32)).collect();
+        let words = Arc::make_mut(&mut shared_words);
         let mut len = 0;
         nodes.for_each(|node| words[node as usize / 32].bits |= 1 << (node % 32));
-        for word in &mut words {
+        for word in words {
             word.before = len;
             len += word.bits.count_ones();
         }
-        Self { words: words.into(), len }
+        Self { words: shared_words, len }
     }
 
     pub(super) fn len(&self) -> usize {

@@ -71,12 +71,13 @@ impl PartialCallTree {
     /// up.
     pub fn from_values(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
         let leaves = NodeSet::from_nodes(values.iter().map(|(node, _)| *node), trie.node_count());
-        let mut self_values = vec![0_i64; leaves.len()];
+        let mut sums: Arc<[i64]> = std::iter::repeat_n(0, 1 + leaves.len()).collect();
+        let self_values = &mut Arc::make_mut(&mut sums)[1..];
         for (node, value) in values {
             let sum = &mut self_values[leaves.count_before(node) as usize];
             *sum = sum.wrapping_add(value);
         }
-        Self::with_leaves(trie, leaves, &self_values)
+        Self::with_leaves(trie, leaves, sums)
     }
 
     /// Like [`from_values`](Self::from_values), but faster, for nodes that are distinct and in ascending order. `self_values` has one value
@@ -84,20 +85,22 @@ impl PartialCallTree {
     pub fn from_sorted_values(trie: Arc<CallTrie>, nodes: &[u32], self_values: &[i64]) -> Self {
         let leaves = NodeSet::from_nodes(nodes.iter().copied(), trie.node_count());
         assert_eq!(leaves.len(), self_values.len(), "each node must have exactly one value");
-        Self::with_leaves(trie, leaves, self_values)
+        let sums = std::iter::once(0).chain(self_values.iter().copied()).collect();
+        Self::with_leaves(trie, leaves, sums)
     }
 
-    fn with_leaves(trie: Arc<CallTrie>, leaves: NodeSet, self_values: &[i64]) -> Self {
+    /// Builds a complete tree. `sums` must hold a 0, followed by the self value of each node in `leaves`. These are turned into running
+    /// sums in place, which saves a second array.
+    fn with_leaves(trie: Arc<CallTrie>, leaves: NodeSet, mut sums: Arc<[i64]>) -> Self {
         let mut sum = 0_i64;
         // All values and running sums are combined into `signs` with bitwise OR. It therefore becomes negative as soon as any of them is
         // negative.
         let mut signs = 0_i64;
-        let running_sums = self_values.iter().map(|value| {
+        for value in Arc::make_mut(&mut sums) {
             sum = sum.wrapping_add(*value);
-            signs |= sum | value;
-            sum
-        });
-        let sums = std::iter::once(0).chain(running_sums).collect();
+            signs |= sum | *value;
+            *value = sum;
+        }
         Self {
             trie,
             is_shared: true,
