@@ -17,12 +17,12 @@ pub async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> anyhow::Resu
     Ok(())
 }
 
-/// Sleeps until midnight UTC if that is less than three minutes away. Tests that read today's or this month's usage call this first, so
+/// Sleeps past midnight UTC if that is less than five minutes away. Tests that read today's or this month's usage call this first, so
 /// that the date does not change while they run.
 pub fn avoid_midnight() {
     const DAY_NS: i64 = 86_400_000_000_000;
     let left = Duration::from_nanos((DAY_NS - crate::now_ns() % DAY_NS).unsigned_abs());
-    if left < Duration::from_secs(180) {
-        std::thread::sleep(left);
+    if left < Duration::from_secs(300) {
+        std::thread::sleep(left + Duration::from_secs(1));
     }
 }

@@ -126,9 +126,9 @@ async fn expect_within_bounds(server: &Server, what: &str) -> anyhow::Result<()>
     let peak = server.peak_memory_bytes()?;
     ensure!(peak < PEAK_BYTES_MAX, "{what}: the process held {} MiB", peak >> 20);
     ensure!(server.client().get_status("/ready").await? == 200, "{what}: not ready");
-    let held = server.metric("flamelake_request_memory_bytes").await?;
-    ensure!(held < MIB as f64, "{what}: {held} bytes are held after the answer");
-    Ok(())
+    // The server may release the memory just after it has sent the response.
+    let is_released = async || Ok(server.metric("flamelake_request_memory_bytes").await? < MIB as f64);
+    flamelake_integration_tests::wait_until(&format!("{what}: the request's memory is released"), is_released).await
 }
 
 #[tokio::test]

@@ -88,7 +88,8 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
         let from_ms = midnight_ms - reach();
         let until_ms = midnight_ms + reach() - 1;
         let (selector, selects) = selectors.choose(random).context("selector")?;
-        let step = [300, 360, 1777, 3600, 86_400].choose(random).context("step")?;
+        // Every step divides a week, so that the steps have the same boundaries around `midnight_ms` on any date.
+        let step = [300, 360, 1575, 3600, 86_400].choose(random).context("step")?;
         let more = ["", "&groupBy=service_name", "&groupBy=route", ",functions,function_series,tree"]
             .choose(random)
             .context("parts")?;
