@@ -6,11 +6,13 @@
 //!
 //! - `periods` decides how much time each push represents, and derives a weight from that.
 //! - `series` spreads the values over the time steps of a chart.
+//! - `windows` spreads them over the sliding windows of PromQL's `rate`.
 //! - `weight_groups` applies the same weights to tables of functions.
 
 mod periods;
 mod steps;
 mod series;
+mod windows;
 mod weight_groups;
 mod sampling;
 mod twins;
@@ -35,6 +37,7 @@ pub use self::steps::TimeSteps;
 use self::twins::twins_note;
 pub use self::weight_groups::ProfilesWithSameScaleFactor;
 use self::weight_groups::weigh_snapshots;
+pub use self::windows::{RateWindows, TimeBucketWeights};
 use crate::amount::{format_aggregated_value, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
@@ -334,6 +337,16 @@ impl AggregatedProfileValues {
         &self.processes
     }
 
+    /// Returns the fraction of the time in which the profilers were measuring. For example, it is 1/6 for profiles of 10 s per minute.
+    /// Returns `None` if no profile has a duration.
+    pub fn profiled_fraction_of_time(&self) -> Option<f64> {
+        let periods = self.processes.iter().flat_map(|process| &process.periods);
+        let timed = periods.filter(|period| period.duration_ns > 0);
+        let measured_ms: f64 = timed.clone().map(|period| period.duration_ns as f64 / 1e6).sum();
+        let represented_ms: f64 = timed.map(|period| period.represented_duration_ms() as f64).sum();
+        (represented_ms > 0.0).then(|| measured_ms / represented_ms)
+    }
+
     /// Whether the list of processes includes pools. A pool is a precomputed sum over many similar processes, which is listed as
     /// if it were one process. Pools support rates but not averages, and a query cannot select an individual process within a pool.
     pub fn has_sums_over_multiple_processes(&self) -> bool {
@@ -382,7 +395,7 @@ impl AggregatedProfileValues {
     fn note_short_profiles(&self) -> Option<QueryResultCaveat> {
         let periods = self.processes.iter().flat_map(|process| &process.periods);
         let (sum, weighted) = periods.fold((0.0, 0.0), |(sum, weighted), period| {
-            (sum + period.sum as f64, weighted + period.sum as f64 * period.weight)
+            (sum + period.sum as f64, weighted + period.extrapolated_sum())
         });
         let text = || {
             let part = format_percent(sum / weighted);

@@ -156,7 +156,7 @@ impl<'a> SideReader<'a> {
 
     fn add_processes(&mut self, readings: &AggregatedProfileValues, total: &AggregatedProfileValue) {
         let is_rate = total.measure == AggregationMethod::Rate;
-        let cost = |period: &ConsecutivePushes| period.sum as f64 * if is_rate { period.weight } else { 1.0 };
+        let cost = |period: &ConsecutivePushes| if is_rate { period.extrapolated_sum() } else { period.sum as f64 };
         let level = |period: &ConsecutivePushes| match is_rate {
             true => (period.duration_ns > 0).then(|| period.sum as f64 / period.duration_ns as f64),
             false => Some(period.sum as f64 / period.pushes.max(1) as f64),

@@ -55,7 +55,7 @@ pub struct ConsecutivePushes {
     pub duration_ns: i64,
     /// The factor that extrapolates `sum` to the whole period. For example, it is 6 for a profile of 10 s that
     /// represents a minute.
-    pub weight: f64,
+    pub(crate) weight: f64,
     /// The latest end time of any profile in this period, in Unix milliseconds.
     end_ms: i64,
     /// The time between two pushes of the process, in milliseconds. It is set only in the first period after the process started or resumed
@@ -68,8 +68,13 @@ pub struct ConsecutivePushes {
 
 impl ConsecutivePushes {
     /// Returns the length of the time that the profiles represent, in milliseconds.
-    pub fn represented_duration_ms(&self) -> i64 {
+    pub(crate) fn represented_duration_ms(&self) -> i64 {
         self.until_ms - self.from_ms
+    }
+
+    /// Returns `sum` extrapolated over the gaps between the profiles. For example, it is six times `sum` for 10 s of every minute.
+    pub fn extrapolated_sum(&self) -> f64 {
+        self.sum as f64 * self.weight
     }
 
     /// Returns the running time in this period, added up over all processes that push with the same labels. For example, four workers that

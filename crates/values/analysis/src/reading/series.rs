@@ -52,12 +52,12 @@ impl AggregatedProfileValues {
     }
 
     /// The rate, average or sum of all selected profiles in each time step. `None` for a step that no profile covers.
-    pub fn total_value_series(&self) -> Vec<Option<f64>> {
+    pub(crate) fn total_value_series(&self) -> Vec<Option<f64>> {
         self.values_by_step(&self.total)
     }
 
     /// The rate, average or sum of one group in each time step. `None` for a step in which the group's processes have no profiles.
-    pub fn value_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
+    pub(crate) fn value_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<f64>> {
         self.values_by_step(self.find_group(group_by_values))
     }
 
@@ -68,7 +68,7 @@ impl AggregatedProfileValues {
 
     /// Like [`ungrouped_sample_sums_by_step`](Self::ungrouped_sample_sums_by_step), but only for the samples whose group-by labels have
     /// the values in `group_by_values`.
-    pub fn sample_sum_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
+    pub(crate) fn sample_sum_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
         self.sums_by_step(self.find_group(group_by_values))
     }
 

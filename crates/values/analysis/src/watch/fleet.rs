@@ -206,7 +206,7 @@ impl ServiceProcesses {
 
     /// Splits the processes by environment, which labels such as the namespace define. Returns the name and the processes of each
     /// environment, the costliest first.
-    pub fn split_by_environment(&self) -> Vec<(String, Self)> {
+    pub(crate) fn split_by_environment(&self) -> Vec<(String, Self)> {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
         let names = Vec::from_iter(
@@ -381,7 +381,7 @@ fn to_points(periods: &[ConsecutivePushes], are_states: bool) -> Vec<ProcessUsag
             (PROCESS_COST_TIME_STEP_MS, from_ms + PROCESS_COST_TIME_STEP_MS)
         };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
-        let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();
+        let weighted: f64 = periods.iter().map(|period| period.extrapolated_sum()).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
         ProcessUsagePoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };

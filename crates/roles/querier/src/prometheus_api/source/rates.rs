@@ -1,15 +1,14 @@
 //! Loads values that add up over time, such as CPU time, for PromQL's `rate`. As in all other APIs, a profile that covers 10 seconds of
 //! every minute counts six times (docs/concepts.md#rate).
 //!
-//! Values are read per process and per *cell*, which is a time bucket of fixed length. [`windows`] distributes them over the windows of the
-//! query, such as `[5m]`. Cells are aligned to the Unix epoch, so queries with different steps see the same cells.
-
-mod windows;
+//! Values are read per process and per *cell*, which is a time bucket of fixed length. Cells are aligned to the Unix epoch, so queries
+//! with different steps see the same cells. This module reads only plain sums. [`RateWindows`] weighs them, and distributes them over the
+//! windows of the query, such as `[5m]`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ConsecutivePushes, PushHistoryOfProcess};
+use flamelake_analysis::reading::{ConsecutivePushes, PushHistoryOfProcess, RateWindows, TimeBucketWeights};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
@@ -17,7 +16,6 @@ use flamelake_promql::{
     DurationMsDisplay, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, TimedValue, check_sample_limit,
 };
 
-use self::windows::{Cohort, Spans, Windows};
 use super::pushes::Pushes;
 use super::{ProfileSource, selection_of};
 use crate::merge::run_blocking;
@@ -120,16 +118,12 @@ impl ProfileSource<'_> {
         load: &SampleLoadRequest,
     ) -> Result<(), StatusError> {
         let Some(range) = self.visible_range(load.after.max(load.until - HOUR_MS), load.until) else { return Ok(()) };
-        let pushes = self.pushes(selected, profile_type, range, None).await?;
-        let timed =
-            || pushes.processes.iter().flat_map(|process| &process.periods).filter(|period| period.duration_ns > 0);
-        let measured_ms: f64 = timed().map(|period| period.duration_ns as f64 / 1e6).sum();
-        let held_ms: f64 = timed().map(|period| period.represented_duration_ms() as f64).sum();
-        if measured_ms < held_ms * MEASURED_MIN {
+        let readings = self.read_coverage(selected, profile_type, range, None).await?;
+        if let Some(fraction) = readings.profiled_fraction_of_time().filter(|fraction| *fraction < MEASURED_MIN) {
             self.warn(format!(
                 "increase() adds up what the profiles measured, and they cover only {:.0} % of the time: multiply rate() by the \
                  seconds of the window to estimate the whole",
-                100.0 * measured_ms / held_ms
+                100.0 * fraction
             ));
         }
         Ok(())
@@ -157,15 +151,14 @@ impl ProfileSource<'_> {
             return Ok(None);
         }
         let now = self.querier.now().0.0;
-        let ends = load.ends;
+        let ends = Vec::from_iter(load.ends.iter());
         let window_ms = load.window_ms();
-        let (pushes, spans, windows) = run_blocking(move || {
-            let spans = Spans::new(&pushes.processes, now);
-            let windows = Windows::new(ends, window_ms, &spans);
-            (pushes, spans, windows)
+        let (pushes, windows) = run_blocking(move || {
+            let windows = RateWindows::new(&pushes.processes, &ends, window_ms, now);
+            (pushes, windows)
         })
         .await?;
-        let Some((first_ms, last_ms)) = spans.pushes_within(&windows) else {
+        let Some((first_ms, last_ms)) = windows.first_and_last_push_ms() else {
             return Ok(Some(Vec::new()));
         };
 
@@ -190,7 +183,7 @@ impl ProfileSource<'_> {
         }
 
         let unwanted = keys.iter().filter(|key| !names.contains(key)).map(|(_, shown)| shown.clone()).collect();
-        let weighing = Weighing {
+        let builder = SeriesBuilder {
             keys: keys.into_iter().map(|(stored, _)| stored).collect(),
             wanted: names.into_iter().map(|(_, shown)| shown).collect(),
             unwanted,
@@ -198,7 +191,7 @@ impl ProfileSource<'_> {
             cell_ms,
             samples_max: self.querier.promql_samples_max(),
         };
-        let value = run_blocking(move || weighing.series(&pushes, &spans, &windows, values)).await??;
+        let value = run_blocking(move || builder.build(&pushes, &windows, values)).await??;
         Ok(Some(value))
     }
 }
@@ -224,9 +217,9 @@ fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) 
     pushes.label_names().into_iter().filter(is_key).filter_map(named).collect()
 }
 
-/// Converts values that were read per time bucket into the amount in each PromQL window.
+/// Builds the PromQL series of a rate. It matches the values that were read per time bucket to the processes that sent them.
 #[derive(Debug)]
-struct Weighing {
+struct SeriesBuilder {
     /// The labels by which processes are grouped, under their names in storage. Processes with equal values of these labels form a cohort,
     /// whose profiles are read as one sum.
     keys: Vec<String>,
@@ -241,24 +234,23 @@ struct Weighing {
     samples_max: usize,
 }
 
-/// The part of a series that comes from one set of processes: the set, and the sum of its values in each time bucket. The timestamp of a
-/// value is the end of its bucket.
-type Contribution<'a> = (&'a Cohort, Arc<[TimedValue]>);
+/// The part of a series that comes from one set of processes: their weights, and the sum of their values in each time bucket. The
+/// timestamp of a value is the end of its bucket.
+type Contribution<'a> = (&'a TimeBucketWeights, Arc<[TimedValue]>);
 
-impl Weighing {
-    fn series(
+impl SeriesBuilder {
+    fn build(
         &self,
         pushes: &Pushes,
-        spans: &Spans,
-        windows: &Windows,
+        windows: &RateWindows,
         values: Vec<RangeSeries>,
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let mut members: BTreeMap<Labels, Vec<usize>> = BTreeMap::new();
         for (index, process) in pushes.processes.iter().enumerate() {
             members.entry(process.labels.only(&self.keys)).or_default().push(index);
         }
-        let cohorts: BTreeMap<Labels, Cohort> =
-            members.into_iter().map(|(key, members)| (key, spans.cohort(&members, self.cell_ms))).collect();
+        let cohorts: BTreeMap<Labels, TimeBucketWeights> =
+            members.into_iter().map(|(key, members)| (key, windows.bucket_weights(&members, self.cell_ms))).collect();
         let mut contributions: BTreeMap<Labels, Vec<Contribution<'_>>> = BTreeMap::new();
         for series in values {
             // A series belongs to no known process if that process began to push after the push times were read. Such a series is skipped.
@@ -278,7 +270,7 @@ impl Weighing {
         let mut samples = 0;
         for (labels, parts) in contributions {
             let cells = parts.iter().flat_map(|(cohort, points)| points.iter().map(move |point| (*cohort, *point)));
-            let points = windows.amounts(cells);
+            let points = windows.total_per_window(cells);
             samples += points.len();
             check_sample_limit(samples, self.samples_max)?;
             if !points.is_empty() {

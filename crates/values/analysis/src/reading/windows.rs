@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_analysis::reading::{ConsecutivePushes, PushHistoryOfProcess};
 use flamelake_model::label_name;
-use flamelake_promql::{EvaluationTimes, TimedValue};
+
+use super::{ConsecutivePushes, PushHistoryOfProcess};
 
 /// The time allowed for a profile to reach the server after it ends. If the next profile of a process takes longer, the process counts as
 /// stopped.
@@ -27,6 +27,49 @@ const PORTIONS_MAX: usize = 16;
 /// The scale of the fixed-point integers in which amounts are added: 1.0 is stored as 2^40. Integer addition has no rounding errors, so the
 /// amount in a PromQL window does not depend on the other windows of the query.
 const FIXED_ONE: f64 = (1_u64 << 40) as f64;
+
+/// A time in Unix milliseconds, and the value at that time.
+type TimedValue = (i64, f64);
+
+/// The sliding time windows of a rate query, such as the `[5m]` of PromQL's `rate`, with the weights of the profiles in them.
+///
+/// The caller first learns from this which profiles it needs, and reads their plain sums per time bucket. It then passes these sums to
+/// [`Self::total_per_window`].
+#[derive(Debug)]
+pub struct RateWindows {
+    spans: Spans,
+    windows: Windows,
+}
+
+impl RateWindows {
+    /// Builds one window of the length `window_ms` for each time in `window_ends_ms`. `now_ms` decides which processes may still be
+    /// running.
+    pub fn new(processes: &[PushHistoryOfProcess], window_ends_ms: &[i64], window_ms: i64, now_ms: i64) -> Self {
+        let spans = Spans::new(processes, now_ms);
+        let windows = Windows::new(window_ends_ms, window_ms, &spans);
+        Self { spans, windows }
+    }
+
+    /// Returns the times of the first and the last push that contribute to any window. Returns `None` if no push does.
+    pub fn first_and_last_push_ms(&self) -> Option<(i64, i64)> {
+        self.spans.pushes_within(&self.windows)
+    }
+
+    /// Computes the weights for processes whose profiles are read as one sum per time bucket of `bucket_ms`. `process_indexes` refers to
+    /// the processes that were passed to [`Self::new`].
+    pub fn bucket_weights(&self, process_indexes: &[usize], bucket_ms: i64) -> TimeBucketWeights {
+        self.spans.bucket_weights(process_indexes, bucket_ms)
+    }
+
+    /// Weighs plain sums and distributes them over the windows. Each sum comes with the weights of its processes, and with any time within
+    /// its bucket. Returns the end and the total of each window that has received a value.
+    pub fn total_per_window<'a>(
+        &self,
+        bucket_sums: impl Iterator<Item = (&'a TimeBucketWeights, (i64, f64))>,
+    ) -> Vec<(i64, f64)> {
+        self.windows.amounts(bucket_sums)
+    }
+}
 
 /// A period in which one process pushed profiles without interruption. The total value of these profiles is spread evenly over the time
 /// `(from, until]`.
@@ -89,7 +132,7 @@ fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
 /// For each process, the periods in which it pushed profiles without interruption. The outer index is the position of the process in the
 /// input of `new`.
 #[derive(Debug)]
-pub(super) struct Spans(Vec<Vec<Span>>);
+struct Spans(Vec<Vec<Span>>);
 
 impl Spans {
     /// Builds the periods in which each process pushed profiles.
@@ -97,7 +140,7 @@ impl Spans {
     /// A profile arrives only after it has ended, so every graph would drop near the present. To avoid that, the last period of a process
     /// is extended until its next profile is overdue. It is not extended if the process has sent only one profile, or if a new process of
     /// the service has replaced it.
-    pub(super) fn new(processes: &[PushHistoryOfProcess], now_ms: i64) -> Self {
+    fn new(processes: &[PushHistoryOfProcess], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
             let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
@@ -125,16 +168,15 @@ impl Spans {
 
     /// Finds the profiles that contribute to any of the PromQL windows, and returns the times at which the first and the last of them were
     /// pushed.
-    pub(super) fn pushes_within(&self, windows: &Windows) -> Option<(i64, i64)> {
+    fn pushes_within(&self, windows: &Windows) -> Option<(i64, i64)> {
         let start = *windows.edges.first()?;
         let end = *windows.edges.last()?;
         let within = self.iter().filter(|span| span.until > start && span.from < end);
         Some((within.clone().map(|span| span.first_ms).min()?, within.map(|span| span.last_ms).max()?))
     }
 
-    /// Builds the [`Cohort`] of the processes at the indices `members`. A cohort is a set of processes whose values are read as one sum per
-    /// time bucket of `cell_ms`.
-    pub(super) fn cohort(&self, members: &[usize], cell_ms: i64) -> Cohort {
+    /// Computes the weights of the processes at the indices `members`, whose values are read as one sum per time bucket of `cell_ms`.
+    fn bucket_weights(&self, members: &[usize], cell_ms: i64) -> TimeBucketWeights {
         let cell_of = |span: &Span| span.first_ms.div_euclid(cell_ms);
         let mut cells: BTreeMap<i64, Vec<&[Span]>> = BTreeMap::new();
         for index in members {
@@ -143,7 +185,7 @@ impl Spans {
             }
         }
         let portions = cells.into_iter().flat_map(|(cell, spans)| Portion::of_cell(cell, &spans)).collect();
-        Cohort { cell_ms, portions }
+        TimeBucketWeights { cell_ms, portions }
     }
 }
 
@@ -192,15 +234,15 @@ impl Portion {
     }
 }
 
-/// A set of processes whose values are read only as one sum per time bucket of `cell_ms`.
+/// For a set of processes, how the plain sum of each time bucket is weighted and spread over time.
 #[derive(Debug)]
-pub(super) struct Cohort {
+pub struct TimeBucketWeights {
     cell_ms: i64,
     /// How the value of each time bucket is spread over time, sorted by bucket.
     portions: Vec<Portion>,
 }
 
-impl Cohort {
+impl TimeBucketWeights {
     fn portions_at(&self, time_ms: i64) -> impl Iterator<Item = &Portion> {
         let cell = time_ms.div_euclid(self.cell_ms);
         let first = self.portions.partition_point(|portion| portion.cell < cell);
@@ -210,7 +252,7 @@ impl Cohort {
 
 /// The time windows over which a PromQL query computes rates, one for each evaluation time.
 #[derive(Debug)]
-pub(super) struct Windows {
+struct Windows {
     /// The starts and ends of all windows, ascending.
     edges: Vec<i64>,
     /// For each window: its evaluation time, and the indices of its start and its end in `edges`.
@@ -223,7 +265,7 @@ impl Windows {
     /// If a window starts in a gap without profiles, it is shifted later, at most to the start of its first profile. This happens only if
     /// the profiles then reach to about the window's end. For example, five consecutive one-minute profiles give their full rate in a
     /// five-minute window, even if they are not aligned with it.
-    pub(super) fn new(ends: EvaluationTimes, window_ms: i64, spans: &Spans) -> Self {
+    fn new(ends: &[i64], window_ms: i64, spans: &Spans) -> Self {
         let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
         let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
         let start_of = |end: i64| {
@@ -240,24 +282,24 @@ impl Windows {
                 _ => start,
             }
         };
-        let starts: Vec<i64> = ends.iter().map(start_of).collect();
+        let starts: Vec<i64> = ends.iter().copied().map(start_of).collect();
         let mut edges: Vec<i64> = starts.iter().flat_map(|start| [*start, start + window_ms]).collect();
         edges.sort_unstable();
         edges.dedup();
         let index = |time_ms: i64| edges.partition_point(|edge| *edge < time_ms);
         let windows =
-            ends.iter().zip(starts).map(|(end, start)| (end, index(start), index(start + window_ms))).collect();
+            ends.iter().zip(starts).map(|(end, start)| (*end, index(start), index(start + window_ms))).collect();
         Self { edges, windows }
     }
 
     /// Distributes `values` over the PromQL windows. Returns the evaluation time and the total of each window that has received any value.
     /// The timestamp of an input value is used only to find its time bucket.
-    pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, TimedValue)>) -> Vec<TimedValue> {
+    fn amounts<'a>(&self, values: impl Iterator<Item = (&'a TimeBucketWeights, TimedValue)>) -> Vec<TimedValue> {
         // One entry for each interval between two consecutive window boundaries in `edges`. It has the amount in the interval, and the
         // number of contributions to that amount.
         let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
-        for (cohort, (time_ms, value)) in values {
-            for portion in cohort.portions_at(time_ms) {
+        for (weights, (time_ms, value)) in values {
+            for portion in weights.portions_at(time_ms) {
                 let first = self.edges.partition_point(|edge| *edge <= portion.from).max(1);
                 for edge in (first..self.edges.len()).take_while(|edge| self.edges[edge - 1] < portion.until) {
                     let [before, after] = [edge - 1, edge].map(|edge| portion.accrued(value, self.edges[edge]));
@@ -291,7 +333,6 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::reading::{self, AggregatedProfileValues, ProfileAggregationParams};
     use flamelake_model::coverage::{
         ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, SampleSumsOfLabelGroup,
     };
@@ -299,6 +340,7 @@ mod tests {
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
 
     use super::*;
+    use crate::reading::{AggregatedProfileValues, ProfileAggregationParams, TimeSteps};
 
     /// A time long after all pushes, in seconds.
     const LATER: i64 = 100_000;
@@ -320,7 +362,7 @@ mod tests {
     fn read_coverage(processes: &[PushSummariesOfProcess]) -> AggregatedProfileValues {
         let scope = ProfileAggregationParams {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
-            steps: reading::TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
+            steps: TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),
             sample_labels: SampleLabelNames::default(),
         };
@@ -331,37 +373,37 @@ mod tests {
     }
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
-    fn rates(
-        processes: &[PushSummariesOfProcess],
-        ends: EvaluationTimes,
-        window: i64,
-        now: i64,
-        cell_ms: i64,
-    ) -> Vec<f64> {
+    fn rates(processes: &[PushSummariesOfProcess], ends: &[i64], window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
         let readings = read_coverage(processes);
         let processes = readings.processes();
-        let spans = Spans::new(processes, now * 1000);
+        let windows = RateWindows::new(processes, ends, window * 1000, now * 1000);
         let all: Vec<usize> = (0..processes.len()).collect();
-        let cohorts: Vec<Cohort> =
-            all.iter().map(|at| spans.cohort(if cell_ms == 1 { &all[*at..=*at] } else { &all[..] }, cell_ms)).collect();
+        let cohorts: Vec<TimeBucketWeights> = all
+            .iter()
+            .map(|at| windows.bucket_weights(if cell_ms == 1 { &all[*at..=*at] } else { &all[..] }, cell_ms))
+            .collect();
         let values = processes.iter().zip(&cohorts).flat_map(|(process, cohort)| {
             process.periods.iter().map(move |period| (cohort, (period.first_ms, period.sum as f64)))
         });
-        let amounts = Windows::new(ends, window * 1000, &spans).amounts(values);
+        let amounts = windows.total_per_window(values);
         amounts.into_iter().map(|(_, amount)| amount / (window * 1000) as f64).collect()
     }
 
+    fn every_step(start_ms: i64, end_ms: i64, step_ms: usize) -> Vec<i64> {
+        (start_ms..=end_ms).step_by(step_ms).collect()
+    }
+
     fn rate(processes: &[PushSummariesOfProcess], end: i64, window: i64, now: i64) -> Option<f64> {
-        rates(processes, EvaluationTimes::single(end * 1000), window, now, 1).first().copied()
+        rates(processes, &[end * 1000], window, now, 1).first().copied()
     }
 
     #[test]
     fn every_rhythm_gives_the_same_rate_in_every_window() {
-        let ends = EvaluationTimes::new(400_000, 1_200_000, 7001);
+        let ends = every_step(400_000, 1_200_000, 7001);
         for (interval, duration) in [(10, 10), (15, 15), (60, 60), (60, 10), (15, 5)] {
             for window in [1, 47, 90, 300] {
-                let found = rates(&[process(0, 1200, interval, duration)], ends, window, LATER, 1);
-                assert_eq!(found, vec![1.0; ends.count], "{duration} s every {interval} s in {window} s");
+                let found = rates(&[process(0, 1200, interval, duration)], &ends, window, LATER, 1);
+                assert_eq!(found, vec![1.0; ends.len()], "{duration} s every {interval} s in {window} s");
             }
         }
     }
@@ -370,8 +412,8 @@ mod tests {
     fn processes_that_follow_each_other_add_up() {
         let old = process(0, 630, 10, 10);
         let new = process(630, 1230, 60, 10);
-        let ends = EvaluationTimes::new(300_000, 1_200_000, 5000);
-        assert_eq!(rates(&[old.clone(), new], ends, 300, LATER, 1), vec![1.0; ends.count]);
+        let ends = every_step(300_000, 1_200_000, 5000);
+        assert_eq!(rates(&[old.clone(), new], &ends, 300, LATER, 1), vec![1.0; ends.len()]);
         let old = [old];
         assert_eq!([900, 930].map(|end| rate(&old, end, 300, LATER)), [Some(0.1), None]);
     }
@@ -403,8 +445,7 @@ mod tests {
     fn a_large_cohort_keeps_the_rate_of_its_members() {
         let fleet: Vec<_> = (0..40).map(|pod| process(pod, 3600, 60, if pod % 2 == 0 { 60 } else { 10 })).collect();
         for (members, cell_ms) in [(40, 60_000), (40, 300_000), (4, 300_000), (2, 300_000)] {
-            let found =
-                rates(&fleet[..members], EvaluationTimes::new(1_500_000, 2_100_000, 13_000), 300, LATER, cell_ms);
+            let found = rates(&fleet[..members], &every_step(1_500_000, 2_100_000, 13_000), 300, LATER, cell_ms);
             let is_true = |rate: &f64| (rate - members as f64).abs() < 1e-6;
             assert!(found.len() == 47 && found.iter().all(is_true), "{members} in {cell_ms}: {found:?}");
         }
