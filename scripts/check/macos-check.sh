@@ -25,13 +25,17 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
-exec "$ZIG" cc -target aarch64-macos -fno-sanitize=undefined "${arguments[@]}"
+exec "$ZIG" cc -target aarch64-macos -fno-sanitize=undefined -idirafter "$SDKROOT/missing-headers" "${arguments[@]}"
 WRAPPER
 cat > "$folder/ar" <<'WRAPPER'
 #!/usr/bin/env bash
 exec "$ZIG" ar "$@"
 WRAPPER
 chmod +x "$folder/cc" "$folder/ar"
+
+# jemalloc includes this header of Apple's SDK, which Zig lacks. It uses nothing from it on macOS, so an empty file is enough.
+mkdir -p "$folder/missing-headers/sys"
+: > "$folder/missing-headers/sys/syscall.h"
 
 export ZIG="$zig"
 export CC_aarch64_apple_darwin="$folder/cc"
@@ -43,5 +47,4 @@ export SDKROOT="$folder"
 export MACOSX_DEPLOYMENT_TARGET=11.0
 
 [ $# -gt 0 ] || set -- -p flamelake
-# Zig lacks a header of Apple's SDK that jemalloc includes. The crates that do not depend on jemalloc are checked all the same.
 cargo check --keep-going --locked --target "$target" --target-dir "$folder/target" "$@"
