@@ -117,7 +117,7 @@ impl Client {
     /// Calls a Connect method with a request that is already encoded as protobuf, and returns the response undecoded.
     /// [`Self::call_connect_method`] does the encoding and decoding for you.
     #[boxed]
-    pub async fn call_connect_method_with_bytes(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
+    pub(crate) async fn call_connect_method_with_bytes(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
         // The `accept` header tells the server that label names in the response may contain dots and dashes.
         let headers = [
             ("content-type", PROTO_TYPE),

@@ -104,7 +104,7 @@ impl QueryClient {
     }
 
     /// Splits the range into pieces that each fit the server's maximum query length.
-    pub fn split_range_by_max_query_length(&self) -> anyhow::Result<Vec<[i64; 2]>> {
+    pub(crate) fn split_range_by_max_query_length(&self) -> anyhow::Result<Vec<[i64; 2]>> {
         Ok(self.limits.pieces(self.range, 1).map_err(UsageError)?)
     }
 

@@ -173,7 +173,7 @@ impl Limits {
 
     /// Refuses an `hourly-retention-period` that is shorter than `retention-period`. Such a value is usually a mistake, such as `13m` meant
     /// as months, and would make all hourly sums expire.
-    pub fn validate_hourly_retention(&self, origin: &str) -> Result<(), crate::ConfigError> {
+    pub(crate) fn validate_hourly_retention(&self, origin: &str) -> Result<(), crate::ConfigError> {
         if self.hourly_retention_period.is_zero() || self.hourly_retention_period >= self.retention_period {
             return Ok(());
         }

@@ -60,7 +60,7 @@ impl ConfiguredValues {
     }
 
     /// The descriptions of all keys that can be set.
-    pub fn key_specs(&self) -> &[ConfigKeySpec] {
+    pub(crate) fn key_specs(&self) -> &[ConfigKeySpec] {
         &self.specs
     }
 

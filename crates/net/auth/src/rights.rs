@@ -98,7 +98,7 @@ impl TenantScope {
     }
 
     /// Returns the tenant if the scope lists exactly one. It is the default for requests without a tenant header.
-    pub fn single_tenant(&self) -> Option<&TenantId> {
+    pub(crate) fn single_tenant(&self) -> Option<&TenantId> {
         match self {
             Self::Some(tenants) => tenants.first().filter(|_| tenants.len() == 1),
             Self::All => None,

@@ -63,13 +63,18 @@ impl SignInSessionCipher {
 
     /// Encrypts `value` as a text that can be decrypted only with the same `purpose`, and only during `lifetime`. Returns `None` only if
     /// serialisation or encryption fails, which is not expected.
-    pub fn encrypt_with_expiry<T: Serialize>(&self, purpose: &str, value: &T, lifetime: Duration) -> Option<String> {
+    pub(crate) fn encrypt_with_expiry<T: Serialize>(
+        &self,
+        purpose: &str,
+        value: &T,
+        lifetime: Duration,
+    ) -> Option<String> {
         let expires_at_ms = self.now_ms().saturating_add(i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
         self.cipher.encrypt(purpose.as_bytes(), &Expiring { expires_at_ms, value })
     }
 
     /// Decrypts a value. Returns `None` if the text is invalid, has expired, or was encrypted with another secret or another `purpose`.
-    pub fn decrypt_unless_expired<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
+    pub(crate) fn decrypt_unless_expired<T: DeserializeOwned>(&self, purpose: &str, text: &str) -> Option<T> {
         let Expiring { expires_at_ms, value } = self.cipher.decrypt(purpose.as_bytes(), text)?;
         (self.now_ms() < expires_at_ms).then_some(value)
     }

@@ -164,7 +164,7 @@ impl TokensFile {
     }
 
     /// The number of tokens and groups in the file.
-    pub fn token_and_group_count(&self) -> usize {
+    pub(crate) fn token_and_group_count(&self) -> usize {
         self.state.read().grants.len()
     }
 

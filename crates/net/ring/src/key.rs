@@ -34,13 +34,13 @@ impl HashRingPosition {
 
     /// A hash of a service and an ingester's id. Sorting a tenant's ingesters by this hash chooses the ingester for the service (rendezvous
     /// hashing).
-    pub fn for_service_and_member(service: &str, member_id: &str) -> Self {
+    pub(crate) fn for_service_and_member(service: &str, member_id: &str) -> Self {
         Self::of(&[b"service and member", service.as_bytes(), member_id.as_bytes()])
     }
 
     /// A hash of a tenant and a cluster member's id. Comparing these hashes chooses the member for the tenant (rendezvous hashing). It is
     /// used for roles that have no positions on the hash ring.
-    pub fn for_tenant_and_member(tenant: &TenantId, member_id: &str) -> Self {
+    pub(crate) fn for_tenant_and_member(tenant: &TenantId, member_id: &str) -> Self {
         Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), member_id.as_bytes()])
     }
 

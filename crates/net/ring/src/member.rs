@@ -87,7 +87,7 @@ impl ClusterRole {
 
     /// Whether the consistent-hash ring assigns work to the processes with this role. That work is services for ingesters, blocks for
     /// store-gateways, and tenants for compactors.
-    pub fn uses_hash_ring(self) -> bool {
+    pub(crate) fn uses_hash_ring(self) -> bool {
         matches!(self, Self::Ingester | Self::StoreGateway | Self::Compactor)
     }
 }

@@ -125,7 +125,7 @@ impl RingHandle {
     }
 
     /// Returns a channel that signals each change of the member list. The value in the channel is irrelevant.
-    pub fn subscribe_to_changes(&self) -> watch::Receiver<u64> {
+    pub(crate) fn subscribe_to_changes(&self) -> watch::Receiver<u64> {
         self.shared.changed()
     }
 

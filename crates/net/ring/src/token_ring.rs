@@ -44,7 +44,7 @@ impl TokenRing {
     ///
     /// If there are several zones, members are picked in rounds, and each round takes the next member of every zone. The result for a
     /// smaller `count` is a prefix of the result for a larger one.
-    pub fn usable_members_clockwise_from(
+    pub(crate) fn usable_members_clockwise_from(
         &self,
         key: HashRingPosition,
         count: usize,
@@ -105,7 +105,7 @@ impl TokenRing {
 
     /// Returns the ranges into which the members' positions divide the ring, each as its exclusive start, its inclusive end and the index
     /// of its member.
-    pub fn token_ranges_with_member_index(&self) -> impl Iterator<Item = (u32, u32, usize)> {
+    pub(crate) fn token_ranges_with_member_index(&self) -> impl Iterator<Item = (u32, u32, usize)> {
         let last = self.tokens.last().map_or(0, |(token, _)| *token);
         let before = std::iter::once(last).chain(self.tokens.iter().map(|(token, _)| *token));
         before.zip(&self.tokens).map(|(before, (token, member))| (before, *token, *member as usize))

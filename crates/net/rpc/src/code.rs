@@ -4,7 +4,7 @@ use flamelake_model::{ErrorCode, StatusError};
 use http::StatusCode;
 
 /// Returns the HTTP status for a code, according to the current table of the Connect protocol.
-pub fn error_code_to_http_status(code: ErrorCode) -> StatusCode {
+pub(crate) fn error_code_to_http_status(code: ErrorCode) -> StatusCode {
     match code {
         ErrorCode::InvalidArgument | ErrorCode::FailedPrecondition | ErrorCode::OutOfRange => StatusCode::BAD_REQUEST,
         ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
@@ -21,7 +21,7 @@ pub fn error_code_to_http_status(code: ErrorCode) -> StatusCode {
 }
 
 /// Returns the error code that matches an HTTP status. It serves plain HTTP handlers, which specify their errors by status.
-pub fn error_code_from_http_status(status: StatusCode) -> ErrorCode {
+pub(crate) fn error_code_from_http_status(status: StatusCode) -> ErrorCode {
     match status.as_u16() {
         400 | 413 => ErrorCode::InvalidArgument,
         401 => ErrorCode::Unauthenticated,
@@ -37,7 +37,7 @@ pub fn error_code_from_http_status(status: StatusCode) -> ErrorCode {
 }
 
 /// Returns the gRPC code. [`ErrorCode`] is defined with the same numbers.
-pub fn error_code_to_grpc_code(code: ErrorCode) -> tonic::Code {
+pub(crate) fn error_code_to_grpc_code(code: ErrorCode) -> tonic::Code {
     tonic::Code::from_i32(i32::from(code as u8))
 }
 
@@ -84,7 +84,7 @@ pub fn to_grpc_status(error: &StatusError) -> tonic::Status {
 }
 
 /// Converts a status that a tonic client received. The code `ok` is not an error code, so it becomes `unknown`.
-pub fn from_grpc_status(status: &tonic::Status) -> StatusError {
+pub(crate) fn from_grpc_status(status: &tonic::Status) -> StatusError {
     let number = u8::try_from(i32::from(status.code())).unwrap_or_default();
     StatusError::new(error_code_from_grpc_number(number).unwrap_or(ErrorCode::Unknown), status.message())
 }

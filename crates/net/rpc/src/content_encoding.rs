@@ -12,7 +12,7 @@ use http::{HeaderMap, StatusCode, header};
 use crate::HttpError;
 
 /// The supported values of `Content-Encoding`. A 415 response lists them in its error message and in its `Accept-Encoding` header.
-pub const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
+pub(crate) const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
 
 /// The largest zstd window that a content coding may use (RFC 9659): 2²³ bytes. With a larger one, a few bytes of input could allocate a
 /// lot of memory.

@@ -71,7 +71,7 @@ impl ServiceHealth {
     }
 
     /// Returns the tonic service. The public port uses it only for `Watch`. A gRPC-only port uses it for both `Check` and `Watch`.
-    pub fn grpc_service(&self) -> HealthServer<impl HealthRpc> {
+    pub(crate) fn grpc_service(&self) -> HealthServer<impl HealthRpc> {
         HealthServer::new(self.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 }

@@ -35,7 +35,7 @@ impl RequestMemoryPool {
     }
 
     /// Creates an account that tracks the memory which one request reserves from this pool.
-    pub fn new_account(&self) -> RequestMemoryAccount {
+    pub(crate) fn new_account(&self) -> RequestMemoryAccount {
         let share = Share {
             pool: self.clone(),
             bytes: AtomicUsize::new(0),
@@ -112,7 +112,7 @@ pub struct RequestMemoryAccount(Option<Arc<Share>>);
 
 impl RequestMemoryAccount {
     /// Returns an account without a memory limit, for code that does not run on behalf of a request.
-    pub fn unbounded() -> Self {
+    pub(crate) fn unbounded() -> Self {
         Self(None)
     }
 

@@ -124,7 +124,11 @@ impl Server {
     }
 
     /// Serves an existing listener.
-    pub fn from_listener(listener: TcpListener, config: ServerConfig, metrics: ServerMetrics) -> io::Result<Self> {
+    pub(crate) fn from_listener(
+        listener: TcpListener,
+        config: ServerConfig,
+        metrics: ServerMetrics,
+    ) -> io::Result<Self> {
         let own_pool = || metrics.new_request_memory_pool(config.bodies_bytes_max, MemoryPressure::unlimited());
         let pool = config.request_pool.clone().unwrap_or_else(own_pool);
         let bodies = BodyBudget::new(pool, config.body_idle_timeout, config.body_timeout);

@@ -171,7 +171,7 @@ pub enum PushError {
 
 impl PushError {
     /// The reason under which the error is counted, or `None` if the profile itself is not the cause.
-    pub fn discard_reason(&self) -> Option<DiscardReason> {
+    pub(crate) fn discard_reason(&self) -> Option<DiscardReason> {
         match self {
             Self::Rejected { reason, .. } => Some(*reason),
             Self::NoProfiles | Self::Storage(_) => None,

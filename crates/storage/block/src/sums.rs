@@ -130,7 +130,10 @@ impl BucketedTimeRange {
 
     /// Lists those of the query's time intervals in which a partition may have profiles. The query returns one value per interval. Each
     /// interval is returned as a time range of its own, which is not divided further.
-    pub fn bucket_ranges_overlapping_partition(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
+    pub(crate) fn bucket_ranges_overlapping_partition(
+        self,
+        partition: &PartitionMeta,
+    ) -> impl Iterator<Item = Self> + use<> {
         let (first_ms, last_ms) = time_range_ms(partition);
         let length = self.cell_ms;
         (first_ms.max(self.from_ms).div_euclid(length)..=last_ms.min(self.to_ms).div_euclid(length)).map(move |cell| {

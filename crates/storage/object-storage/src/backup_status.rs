@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bucket, StorageError};
 
 /// The key of the object with the backup status, at the root of the bucket.
-pub const BACKUP_STATUS_KEY: &str = "last-backup.json";
+pub(crate) const BACKUP_STATUS_KEY: &str = "last-backup.json";
 /// The placeholder `*`, which the backup status uses instead of a tenant name. Its entry applies to all tenants without an entry of their
 /// own, and to data that belongs to no tenant.
 pub const ALL_TENANTS_WILDCARD: &str = "*";

@@ -204,7 +204,7 @@ impl QueryCacheHandle {
     }
 
     /// Whether a value of this size is small enough to be cached at all.
-    pub fn can_hold(&self, bytes: usize) -> bool {
+    pub(crate) fn can_hold(&self, bytes: usize) -> bool {
         self.access.as_ref().is_some_and(|access| access.cache.0.lock().can_hold(bytes))
     }
 

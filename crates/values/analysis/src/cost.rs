@@ -21,7 +21,7 @@ pub struct SampleCost {
 impl SampleCost {
     /// Creates a cost from `sample_sum`, the sum of stored sample values. `multiplier` is the factor that converts this sum to a rate or an
     /// average, such as cores.
-    pub fn from_sample_sum_and_multiplier(sample_sum: i64, multiplier: f64) -> Self {
+    pub(crate) fn from_sample_sum_and_multiplier(sample_sum: i64, multiplier: f64) -> Self {
         Self { sum: sample_sum, value: sample_sum as f64 * multiplier }
     }
 
@@ -31,7 +31,7 @@ impl SampleCost {
     }
 
     /// Converts the cost to a [`CostWithShareOfTotal`], which includes its share of `total_cost`.
-    pub fn with_share_of(self, total_cost: &AggregatedProfileValue) -> CostWithShareOfTotal {
+    pub(crate) fn with_share_of(self, total_cost: &AggregatedProfileValue) -> CostWithShareOfTotal {
         CostWithShareOfTotal::new(self.sum, self.value, total_cost)
     }
 }
@@ -64,7 +64,7 @@ pub struct SelfAndTotalCost {
 impl SelfAndTotalCost {
     /// Creates a function's self and total cost from the sums of stored values in `point`. `profile_weight` is the factor that converts
     /// these sums to a rate or an average, such as cores.
-    pub fn from_function_point(point: &FunctionPoint, profile_weight: f64) -> Self {
+    pub(crate) fn from_function_point(point: &FunctionPoint, profile_weight: f64) -> Self {
         Self {
             own: SampleCost::from_sample_sum_and_multiplier(point.self_value, profile_weight),
             total: SampleCost::from_sample_sum_and_multiplier(point.total, profile_weight),

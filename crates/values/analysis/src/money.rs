@@ -54,17 +54,17 @@ impl Prices {
     }
 
     /// The cost of keeping this many cores busy. `None` if CPU time has no price.
-    pub fn yearly_cost_of_cores(&self, cores: f64) -> Option<YearlyCost> {
+    pub(crate) fn yearly_cost_of_cores(&self, cores: f64) -> Option<YearlyCost> {
         (self.core_hour > 0.0).then(|| self.to_yearly_cost(cores * self.core_hour * HOURS_PER_YEAR))
     }
 
     /// The cost of keeping this many bytes in use. `None` if memory has no price.
-    pub fn yearly_cost_of_memory(&self, bytes: f64) -> Option<YearlyCost> {
+    pub(crate) fn yearly_cost_of_memory(&self, bytes: f64) -> Option<YearlyCost> {
         (self.gib_hour > 0.0).then(|| self.to_yearly_cost(bytes / GIB * self.gib_hour * HOURS_PER_YEAR))
     }
 
     /// Creates a yearly cost from an amount in the currency of these prices, and formats it for display.
-    pub fn to_yearly_cost(&self, money_per_year: f64) -> YearlyCost {
+    pub(crate) fn to_yearly_cost(&self, money_per_year: f64) -> YearlyCost {
         let text = match money_per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
             amount => {

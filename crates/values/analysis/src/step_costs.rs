@@ -139,7 +139,7 @@ fn add_rounds(costs: impl Iterator<Item = SampleCost>, window_steps: usize) -> V
 ///
 /// If a step has no samples at all, the share is unknown and the result is `None`. The exception is a step whose value in `series` is
 /// 0, which stays 0.
-pub fn scale_series_by_share(
+pub(crate) fn scale_series_by_share(
     series: &[Option<f64>],
     subset_costs: impl Iterator<Item = SampleCost>,
     total_costs: &[SampleCost],

@@ -86,7 +86,7 @@ pub struct HeatmapDotGroup {
 }
 
 /// Merges partial results into one list, sorted by group. The order of the parts does not matter.
-pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDotGroup>>) -> Vec<HeatmapDotGroup> {
+pub(crate) fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDotGroup>>) -> Vec<HeatmapDotGroup> {
     let mut groups: BTreeMap<Vec<Option<String>>, Vec<HeatmapDot>> = BTreeMap::new();
     for part in parts.into_iter().flatten() {
         groups.entry(part.group).or_default().extend(part.dots);
@@ -95,7 +95,7 @@ pub fn merge_heatmaps(parts: impl IntoIterator<Item = Vec<HeatmapDotGroup>>) -> 
 }
 
 /// Counts the dots in a heatmap result. Each dot is one profile or span.
-pub fn count_dots(parts: &[HeatmapDotGroup]) -> usize {
+pub(crate) fn count_dots(parts: &[HeatmapDotGroup]) -> usize {
     parts.iter().map(|part| part.dots.len()).sum()
 }
 

@@ -40,7 +40,7 @@ impl FastDivisorForMultiples {
 
     /// Whether `value` is a multiple of the divisor.
     #[inline]
-    pub fn divides(self, value: i64) -> bool {
+    pub(crate) fn divides(self, value: i64) -> bool {
         let low = value & ((1_i64 << self.shift) - 1);
         low == 0 && self.divide(value).checked_mul(self.divisor) == Some(value)
     }

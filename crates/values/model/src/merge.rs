@@ -51,7 +51,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     }
 
     /// Like [`new`](Self::new), but the caller sets the size limits of the result.
-    pub fn with_size_limits(query: &PartialQuery, size_limits: ResultSizeLimits) -> Self {
+    pub(crate) fn with_size_limits(query: &PartialQuery, size_limits: ResultSizeLimits) -> Self {
         let result = match query {
             PartialQuery::Functions(query) => PartialResult::Functions(FunctionSearchResult::with_occurrence_limit(
                 query.limit,

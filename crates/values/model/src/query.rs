@@ -299,7 +299,7 @@ impl PartialResult {
     }
 
     /// Whether merging this result is faster than handing it to another thread.
-    pub fn is_cheap_to_merge(&self) -> bool {
+    pub(crate) fn is_cheap_to_merge(&self) -> bool {
         const ITEMS_MAX: usize = 256;
         match self {
             Self::Strings(strings) => strings.len() <= ITEMS_MAX,

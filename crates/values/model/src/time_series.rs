@@ -176,7 +176,7 @@ pub fn count_points(parts: &[PartialTimeSeries]) -> usize {
 }
 
 /// Number of exemplar candidates in a result.
-pub fn count_exemplars(parts: &[PartialTimeSeries]) -> usize {
+pub(crate) fn count_exemplars(parts: &[PartialTimeSeries]) -> usize {
     parts.iter().flat_map(|series| &series.points).map(|point| point.exemplars.len()).sum()
 }
 

@@ -140,7 +140,7 @@ impl CallTreeSet {
     }
 
     /// Adds a plain [`Tree`], whose nodes are already merged by function name. It is merged with the other such trees of this set.
-    pub fn add_merged_tree(&mut self, mut tree: Tree) {
+    pub(crate) fn add_merged_tree(&mut self, mut tree: Tree) {
         // Merge the smaller tree into the larger, so that the larger is never in memory twice.
         if self.merged.len() < tree.len() {
             std::mem::swap(&mut self.merged, &mut tree);
@@ -178,7 +178,7 @@ impl CallTreeSet {
 
     /// Merges all complete trees by function name, which is slow but needs the least memory. Trees that have only a server's heaviest nodes
     /// are not merged, because each has its own upper bound for the omitted nodes.
-    pub fn merge_complete_trees(&mut self) {
+    pub(crate) fn merge_complete_trees(&mut self) {
         for tree in self.trees.extract_if(.., |tree| tree.bound() == 0) {
             tree.merge_into(&mut self.merged);
         }

@@ -46,7 +46,7 @@ pub struct UsageGroup {
 
 impl UsageGroup {
     /// Whether the name was built from label values.
-    pub fn is_name_built_from_labels(&self) -> bool {
+    pub(crate) fn is_name_built_from_labels(&self) -> bool {
         self.template.is_some()
     }
 }

@@ -65,7 +65,7 @@ impl Language {
     }
 
     /// Maps a value of the label `pyroscope_spy` to a language. `None` if the value is unknown.
-    pub fn from_pyroscope_spy_label(spy: &str) -> Option<Self> {
+    pub(crate) fn from_pyroscope_spy_label(spy: &str) -> Option<Self> {
         Some(match spy {
             "gospy" => Self::Go,
             "dotnetspy" => Self::Dotnet,

@@ -17,9 +17,9 @@ pub const WIRE_TYPE_FIXED64: u8 = 1;
 /// Wire type of strings, messages and packed numbers.
 pub const WIRE_TYPE_LENGTH_DELIMITED: u8 = 2;
 /// Wire type that starts a group.
-pub const WIRE_TYPE_GROUP_START: u8 = 3;
+pub(crate) const WIRE_TYPE_GROUP_START: u8 = 3;
 /// Wire type that ends a group.
-pub const WIRE_TYPE_GROUP_END: u8 = 4;
+pub(crate) const WIRE_TYPE_GROUP_END: u8 = 4;
 /// Wire type of 32-bit fixed-size values.
 pub const WIRE_TYPE_FIXED32: u8 = 5;
 
@@ -71,7 +71,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads four varints if each has at most two bytes. It does not branch on their lengths, which the CPU cannot predict.
     #[inline(always)]
-    pub fn try_read_four_short_varints(&mut self) -> Option<[u64; 4]> {
+    pub(crate) fn try_read_four_short_varints(&mut self) -> Option<[u64; 4]> {
         let word = u64::from_le_bytes(*self.rest.first_chunk()?);
         let more = word & 0x8080_8080_8080_8080;
         if more & more << 8 != 0 {
@@ -104,7 +104,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads a varint. Faster than [`varint`](Self::varint) when lengths vary and most exceed two bytes.
     #[inline(always)]
-    pub fn read_typically_long_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
+    pub(crate) fn read_typically_long_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         let Some(word) = self.rest.first_chunk() else { return self.long_varint() };
         let word = u64::from_le_bytes(*word);
         let ends = !word & 0x8080_8080_8080_8080;

@@ -122,7 +122,7 @@ impl ObjectDiskCache {
     }
 
     /// Removes expired pages.
-    pub async fn remove_expired_pages(&self) {
+    pub(crate) async fn remove_expired_pages(&self) {
         let inner = Arc::clone(&self.inner);
         let swept = spawn_blocking(move || {
             let now_ms = inner.now_ms();

@@ -90,7 +90,7 @@ pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Op
 impl Comparison {
     /// Returns the first regression that adds more than `max_growth_fraction` of the baseline's total cost, if any. It checks the functions
     /// first. If the baseline and the candidate had the same load, it then checks the growth of the total cost too.
-    pub fn find_cost_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveCostGrowth<'_>> {
+    pub(crate) fn find_cost_growth_above(&self, max_growth_fraction: f64) -> Option<ExcessiveCostGrowth<'_>> {
         let functions: Vec<(&String, f64)> = match &self.regressions {
             Some(regressions) => regressions.iter().map(|it| (&it.function, it.growth)).collect(),
             None => self.list_growth_of_older_server(),

@@ -100,7 +100,7 @@ impl Comparison {
 
     /// Whether the listed costs are raw measurements. That is so if the change in traffic is unknown, so that the costs cannot be corrected
     /// for it.
-    pub fn is_traffic_change_unknown(&self) -> bool {
+    pub(crate) fn is_traffic_change_unknown(&self) -> bool {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
 

@@ -56,7 +56,7 @@ impl ResultSizeLimits {
     }
 
     /// Checks a partial result. Fails with `resource_exhausted` if it is already certain that the final result will exceed a size limit.
-    pub fn check_partial_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
+    pub(crate) fn check_partial_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Strings(all) => self.check_label_count(all.len()),
             PartialResult::LabelSets(all) => self.check_label_count(all.len()),
