@@ -30,6 +30,3 @@ pub use stacktraces_answer::StacktracesResponseWithFastEncoder;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
-
-/// Like [`FILE_DESCRIPTOR_SET`], but for the internal services in `proto/flamelake`.
-pub const INTERNAL_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/internal_descriptors.bin"));

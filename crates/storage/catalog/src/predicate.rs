@@ -1,6 +1,6 @@
 //! Decides which rows a delete request matches, and finds them in a block.
 
-use flamelake_block::meta::{BlockMeta, LABELS_KEPT_IN_HOURLY_SUMS, Ulid};
+use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
@@ -76,16 +76,6 @@ impl DeletePredicate {
         }
         let is_type = |wanted: &str| labels.get(label_name::PROFILE_TYPE) == Some(wanted);
         self.profile_type.as_deref().is_none_or(is_type).then_some(lost)
-    }
-
-    /// Returns this predicate with its time range narrowed to whole hours. The result can be applied to old data that is stored as one sum
-    /// per hour.
-    ///
-    /// Returns `None` if the range contains no whole hour, or if the selector uses a label that the hourly sums may drop.
-    pub fn narrowed_to_whole_hours(&self) -> Option<Self> {
-        let is_kept =
-            self.selector.matchers().iter().all(|matcher| LABELS_KEPT_IN_HOURLY_SUMS.contains(&matcher.name()));
-        Some(Self { range: self.whole_hours().filter(|_| is_kept)?, ..self.clone() })
     }
 
     /// Whether the block may contain rows that this delete matches, judged by the block's catalog entry alone. Only the time range and the

@@ -372,14 +372,6 @@ pub fn gunzip(bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Returns a pprof message, uncompressed, with a different time. The input may be compressed. This appends a second `time_nanos`, which
-/// overrides the first.
-pub fn pprof_with_time(pprof: &[u8], time_ns: i64) -> Vec<u8> {
-    let mut out = gunzip(pprof);
-    out.extend(wire::varint_field(9, time_ns));
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
