@@ -16,14 +16,32 @@ use crate::{CallError, Client};
 /// The error message for a server that is too old to support the current comparison request.
 const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work or with a filter of stacks: upgrade it";
 
+/// A comparison, with the profile types that it covers.
+#[derive(Debug)]
+pub struct ComparedProfiles {
+    /// The IDs of the compared profile types.
+    pub profile_type_ids: Vec<String>,
+    /// How the candidate differs from the baseline.
+    pub comparison: Comparison,
+}
+
+/// Selects the profiles of the baseline or of the candidate.
+#[derive(Debug)]
+pub struct ComparisonSide {
+    /// The label selector, in braces.
+    pub selector: String,
+    /// The start and end of each time range, in Unix milliseconds and in ascending order.
+    pub ranges_ms: Vec<[i64; 2]>,
+}
+
 /// Compares the profiles that `baseline` selects with those that `candidate` selects. The request goes to the server of `candidate`.
-/// Returns the IDs of the compared profile types and the comparison, or `None` if neither selects any profiles.
+/// Returns `None` if neither selects any profiles.
 #[boxed]
 pub async fn compare_profile_selections(
     baseline: &QueryClient,
     candidate: &QueryClient,
     options: &ProfileComparisonOptions,
-) -> anyhow::Result<Option<(Vec<String>, Comparison)>> {
+) -> anyhow::Result<Option<ComparedProfiles>> {
     let mut types = candidate.find_profile_types_for_query().await?;
     if types.is_empty() {
         types = baseline.find_profile_types_for_query().await?;
@@ -33,10 +51,15 @@ pub async fn compare_profile_selections(
     // measurement under different IDs.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
     let stacks = format_stack_filter_for_comparison(&candidate.stacks);
-    let before = baseline.split_range_by_max_query_length()?;
-    let after = candidate.split_range_by_max_query_length()?;
-    let sides = [(&*baseline.selector, &*before), (&*candidate.selector, &*after)];
-    Ok(Some((types, candidate.client().fetch_profile_comparison(&profile_type, sides, &stacks, options).await?)))
+    let before =
+        ComparisonSide { selector: baseline.selector.clone(), ranges_ms: baseline.split_range_by_max_query_length()? };
+    let after = ComparisonSide {
+        selector: candidate.selector.clone(),
+        ranges_ms: candidate.split_range_by_max_query_length()?,
+    };
+    let comparison =
+        candidate.client().fetch_profile_comparison(&profile_type, &before, &after, &stacks, options).await?;
+    Ok(Some(ComparedProfiles { profile_type_ids: types, comparison }))
 }
 
 /// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, this adds a term
@@ -49,22 +72,21 @@ pub fn format_stack_filter_for_comparison(filter: &StackFilter) -> String {
 }
 
 impl Client {
-    /// Sends one request to `/api/v1/compare`. `selectors_and_ranges_ms` holds the baseline and then the candidate. Each has a label
-    /// selector and a list of time ranges in ascending order.
+    /// Sends one request to `/api/v1/compare`.
     #[boxed]
     pub async fn fetch_profile_comparison(
         &self,
         profile_type: &str,
-        selectors_and_ranges_ms: [(&str, &[[i64; 2]]); 2],
+        baseline: &ComparisonSide,
+        candidate: &ComparisonSide,
         stack_filter: &str,
         options: &ProfileComparisonOptions,
     ) -> Result<Comparison, CallError> {
-        let [baseline, candidate] = selectors_and_ranges_ms.map(|(selector, ranges)| side(selector, ranges));
         let ProfileComparisonOptions { by, confidence, change_min, limit, same_load, all_functions } = *options;
         let body = json!(CompareRequest {
             profile_type: profile_type.to_owned(),
-            baseline,
-            candidate,
+            baseline: side(&baseline.selector, &baseline.ranges_ms),
+            candidate: side(&candidate.selector, &candidate.ranges_ms),
             by,
             confidence: Some(confidence),
             min_change: Some(change_min),

@@ -62,11 +62,11 @@ impl Client {
             .await
     }
 
-    /// Lists the releases of a service. If `version` is not empty, the list contains only the release with that version.
+    /// Lists the releases of a service. If `only_version` is given, the list contains only the release with that version.
     #[boxed]
-    pub async fn fetch_releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
+    pub async fn fetch_releases(&self, service: &str, only_version: Option<&str>) -> Result<ReleaseList, CallError> {
         let service = service.to_owned();
-        let version = version.to_owned();
+        let version = only_version.unwrap_or_default().to_owned();
         self.fetch_findings(Method::GET, "releases", FindingParameters { service, version, ..Default::default() }).await
     }
 

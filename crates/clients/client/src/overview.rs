@@ -71,15 +71,15 @@ impl Client {
     }
 }
 
-/// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `profiles`.
-pub fn format_cli_command(profiles: &ProfileQueryLink) -> String {
-    let mut words = vec!["flamelake", if profiles.baseline.is_empty() { "top" } else { "diff" }];
-    words.extend([&profiles.service, &profiles.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
-    let [from, until] = [profiles.from_ms / 1000, (profiles.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
+/// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `query`.
+pub fn format_cli_command(query: &ProfileQueryLink) -> String {
+    let mut words = vec!["flamelake", if query.baseline.is_empty() { "top" } else { "diff" }];
+    words.extend([&query.service, &query.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
+    let [from, until] = [query.from_ms / 1000, (query.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
     let flags = [
-        ("--against", &profiles.baseline),
-        ("-t", &profiles.kind),
-        ("--stacks", &profiles.stacks),
+        ("--against", &query.baseline),
+        ("-t", &query.kind),
+        ("--stacks", &query.stacks),
         ("--from", &from),
         ("--until", &until),
     ];

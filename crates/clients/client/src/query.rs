@@ -62,7 +62,12 @@ impl QueryClient {
     /// Creates a query client. For ranges longer than an hour, this fetches the tenant's limits, to know whether to
     /// split the range.
     #[boxed]
-    pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range_ms: [i64; 2]) -> Self {
+    pub async fn new(
+        client: Client,
+        label_selector: String,
+        requested_profile_type: Option<String>,
+        range_ms: [i64; 2],
+    ) -> Self {
         // Fetch the limits only for ranges longer than an hour. If the server's maximum query length is even shorter, the query itself
         // fails with an explanation.
         let limits = if range_ms[1].saturating_sub(range_ms[0]) > HOUR_MS {
@@ -72,8 +77,8 @@ impl QueryClient {
         };
         Self {
             client,
-            selector,
-            wanted_type,
+            selector: label_selector,
+            wanted_type: requested_profile_type,
             range: limits.within_lookback(range_ms, now_ms()),
             stacks: StackFilter::default(),
             limits,

@@ -119,8 +119,8 @@ pub fn escape_regex(text: &str) -> String {
 }
 
 /// Returns a row's total cost as a fraction of the root's, from 0 to 1.
-pub fn share_of_root(row: &CallerOrCalleeRow, tree: &[CallerOrCalleeRow]) -> f64 {
-    tree.first().filter(|root| root.total.value != 0.0).map_or(0.0, |root| row.total.value / root.total.value)
+pub fn share_of_root(row: &CallerOrCalleeRow, rows_in_preorder: &[CallerOrCalleeRow]) -> f64 {
+    rows_in_preorder.first().filter(|root| root.total.value != 0.0).map_or(0.0, |root| row.total.value / root.total.value)
 }
 
 /// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root

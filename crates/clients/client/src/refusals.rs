@@ -16,12 +16,12 @@ const NAMED_MAX: usize = 3;
 pub struct RefusedPushes(Vec<PushRefusalSummary>);
 
 impl RefusedPushes {
-    /// Describes the pushed profiles that the server did not store, or returns `None` if it stored all. If `services` is not empty, the
-    /// description covers only those services, and pushes whose service is unknown. `quote` is applied to untrusted text.
-    pub fn describe_unstored_profiles(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
-        let is_wanted = |name: &String| services.is_empty() || name.is_empty() || services.contains(name);
+    /// Describes the pushed profiles that the server did not store, or returns `None` if it stored all. If `only_services` is not empty, the
+    /// description covers only those services, and pushes whose service is unknown. `escape_untrusted` is applied to untrusted text.
+    pub fn describe_unstored_profiles(&self, only_services: &[String], escape_untrusted: impl Fn(&str) -> String) -> Option<String> {
+        let is_wanted = |name: &String| only_services.is_empty() || name.is_empty() || only_services.contains(name);
         let lost = self.0.iter().filter(|one| one.outcome != PushOutcome::Stored && is_wanted(&one.service_name));
-        let mut sentences: Vec<String> = lost.clone().take(NAMED_MAX).map(|one| describe(one, &quote)).collect();
+        let mut sentences: Vec<String> = lost.clone().take(NAMED_MAX).map(|one| describe(one, &escape_untrusted)).collect();
         let more = lost.count() - sentences.len();
         sentences.extend((more > 0).then(|| format!("{DISCARDED_PATH} and the web UI list {more} more.")));
         (!sentences.is_empty()).then(|| sentences.join("\n"))

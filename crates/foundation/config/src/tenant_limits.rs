@@ -22,6 +22,17 @@ pub struct TenantLimits {
     lives: TenantLives,
 }
 
+/// The value that one limit has for a tenant, and the layer that sets it.
+#[derive(Debug)]
+pub struct EffectiveLimit {
+    /// The short name of the limit, such as `retention_period`.
+    pub name: &'static str,
+    /// The value, as text.
+    pub value: String,
+    /// The layer that sets the value: `api`, `file` or `default`.
+    pub source: &'static str,
+}
+
 #[derive(Debug, Default)]
 struct State {
     /// The file content that the overrides were parsed from.
@@ -108,7 +119,7 @@ impl TenantLimits {
     pub fn validate_limit_from_admin_api(
         &self,
         limit_name: &str,
-        value_text: Option<&str>,
+        new_value: Option<&str>,
     ) -> Result<&'static str, String> {
         let Some(spec) = NO_VALUES.spec_of(limit_name) else {
             let near = crate::find_most_similar(limit_name, NO_VALUES.key_specs().iter().map(|spec| spec.field));
@@ -123,8 +134,8 @@ impl TenantLimits {
                 spec.field
             ));
         }
-        let limits = value_text
-            .map(|value_text| set_limit(&Limits::default(), limit_name, value_text))
+        let limits = new_value
+            .map(|new_value| set_limit(&Limits::default(), limit_name, new_value))
             .transpose()
             .map_err(|error| error.to_string())?;
         let mut periods = limits.iter().flat_map(|it| [it.retention_period, it.hourly_retention_period]);
@@ -170,7 +181,7 @@ impl TenantLimits {
     }
 
     /// Lists the name, the value and the source of each limit of a tenant: `api`, `file` or `default`.
-    pub fn list_names_values_and_sources(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
+    pub fn list_names_values_and_sources(&self, tenant: &TenantId) -> Vec<EffectiveLimit> {
         let texts = self.for_tenant(tenant).texts();
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {
@@ -178,7 +189,8 @@ impl TenantLimits {
             (_, Some((_, given))) if given.contains(&name) => "file",
             _ => "default",
         };
-        NO_VALUES.key_specs().iter().zip(texts).map(|(spec, text)| (spec.field, text, source(spec.field))).collect()
+        let limits = NO_VALUES.key_specs().iter().zip(texts);
+        limits.map(|(spec, value)| EffectiveLimit { name: spec.field, value, source: source(spec.field) }).collect()
     }
 
     /// The limits of a tenant without overrides.

@@ -19,6 +19,15 @@ pub struct ConfiguredValues {
     given: BTreeMap<&'static str, Setting>,
 }
 
+/// Two spellings of a configured value that YAML reads as a number.
+#[derive(Clone, Copy, Debug)]
+pub struct NumberSpellings<'a> {
+    /// The value as the user wrote it, such as `1.10`.
+    pub written: &'a str,
+    /// The value as YAML normalises it, such as `1.1`.
+    pub normalised: &'a str,
+}
+
 #[derive(Clone)]
 struct Setting {
     text: String,
@@ -157,9 +166,9 @@ impl ConfiguredValues {
 
     /// Returns two spellings of the value of `key`: as the user wrote it, and as YAML normalises the number, such as `1.10` and `1.1`.
     /// Returns `None` unless the value looks like a number and the two spellings differ.
-    pub fn original_and_normalised_number_text(&self, key: &str) -> Option<(&str, &str)> {
+    pub fn original_and_normalised_number_text(&self, key: &str) -> Option<NumberSpellings<'_>> {
         let given = self.given.get(key)?;
-        Some((&given.text, given.as_number.as_deref()?))
+        Some(NumberSpellings { written: &given.text, normalised: given.as_number.as_deref()? })
     }
 
     /// Where the key was set, for error messages.

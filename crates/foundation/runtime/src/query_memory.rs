@@ -49,6 +49,15 @@ pub struct QueryTooLarge {
     pub bytes_max: u64,
 }
 
+/// How often queries have run short of memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryShortageCounts {
+    /// The number of times that a query was cancelled to free memory, and started again.
+    pub restarts: u64,
+    /// The number of queries that failed for lack of memory.
+    pub refusals: u64,
+}
+
 /// The memory budget that all queries of a process share.
 #[derive(Debug)]
 pub struct QueryMemoryBudget {
@@ -130,8 +139,11 @@ impl QueryMemoryBudget {
     }
 
     /// The number of query restarts, and the number of queries that failed for lack of memory.
-    pub fn restarted_and_refused_query_counts(&self) -> (u64, u64) {
-        (self.restarts.load(Ordering::Relaxed), self.refusals.load(Ordering::Relaxed))
+    pub fn restarted_and_refused_query_counts(&self) -> MemoryShortageCounts {
+        MemoryShortageCounts {
+            restarts: self.restarts.load(Ordering::Relaxed),
+            refusals: self.refusals.load(Ordering::Relaxed),
+        }
     }
 
     /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier

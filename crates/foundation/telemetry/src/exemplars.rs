@@ -53,11 +53,11 @@ impl Exemplars {
 
     /// Converts the Prometheus text format to OpenMetrics and adds the exemplars. Counters lose `_total` in their `HELP` and `TYPE` lines,
     /// and `# EOF` is appended.
-    pub fn convert_to_open_metrics(&self, text: &str) -> String {
+    pub fn convert_to_open_metrics(&self, prometheus_text: &str) -> String {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut out = String::with_capacity(text.len() + all.len() * 100);
+        let mut out = String::with_capacity(prometheus_text.len() + all.len() * 100);
         let mut help = None;
-        for line in text.lines() {
+        for line in prometheus_text.lines() {
             if line.starts_with("# HELP ") {
                 // Write the `HELP` line later. The metric name to use in it depends on the `TYPE` line that follows.
                 help = Some(line);

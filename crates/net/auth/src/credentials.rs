@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use flamelake_model::StatusError;
 use http::{HeaderMap, HeaderValue, header};
 
+use crate::tenant::TenancyMode;
 use crate::tenant::{TENANT_HEADER, unauthenticated};
 
 /// The maximum length of a token. A user's session, which can be sent as a token, is the longest kind.
@@ -32,7 +33,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
 /// Moves the credentials of Datadog's profilers into the `Authorization` and tenant headers (docs/agents.md#datadog). These profilers
 /// cannot set custom headers. Some send the user and password of their URL, the Java profiler sends `DD_API_KEY`, and the Node.js profiler
 /// sends only `DD_EXTERNAL_ENV`.
-pub fn translate_datadog_credentials(headers: &mut HeaderMap, is_multi_tenant: bool) {
+pub fn translate_datadog_credentials(headers: &mut HeaderMap, tenancy: TenancyMode) {
     let key = headers.remove("dd-api-key");
     let environment = headers.remove("datadog-external-env");
     let entries = environment.iter().flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
@@ -46,7 +47,7 @@ pub fn translate_datadog_credentials(headers: &mut HeaderMap, is_multi_tenant: b
         basic.set_sensitive(true);
         headers.entry(header::AUTHORIZATION).or_insert(basic);
     }
-    if let Some(user) = find_basic_user(headers).filter(|_| is_multi_tenant) {
+    if let Some(user) = find_basic_user(headers).filter(|_| tenancy == TenancyMode::Multi) {
         headers.entry(TENANT_HEADER).or_insert(user);
     }
 }

@@ -123,9 +123,9 @@ impl AccessGuard {
     pub fn without_tokens(
         operators: OperatorAccessPolicy,
         access_for_path: fn(&str) -> RequiredAccess,
-        registry: &Registry,
+        metrics_registry: &Registry,
     ) -> Self {
-        Self::build(None, access_for_path, operators, registry)
+        Self::build(None, access_for_path, operators, metrics_registry)
     }
 
     fn build(
@@ -169,7 +169,7 @@ impl AccessGuard {
         &self,
         tenancy: TenancyMode,
         request: &Request<B>,
-        route_and_origin: &impl RequestRouteAndOrigin,
+        transport: &impl RequestRouteAndOrigin,
     ) -> Result<AdmittedRequest, StatusError> {
         let required = (self.access)(request.uri().path());
         // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
@@ -180,18 +180,18 @@ impl AccessGuard {
                 "a token was sent as the tenant or as the user: send it as the password, as in http://TENANT:TOKEN@HOST",
             )),
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
-            None => self.admit_without_token(required, request.headers(), route_and_origin),
+            None => self.admit_without_token(required, request.headers(), transport),
         };
         let admitted = match self.gate.as_deref().filter(|_| required != RequiredAccess::Open) {
             Some(gate) => {
                 let facts = RequestFacts { tenancy, required, hides_tenant };
-                self.pass_gate(gate, admitted, facts, request.headers(), route_and_origin)
+                self.pass_gate(gate, admitted, facts, request.headers(), transport)
             }
             None => admitted,
         };
         let CallerIdentity { tenants, token } =
             admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
-        let visible_tenants = self.visible_tenants(tenancy, route_and_origin, token.as_ref());
+        let visible_tenants = self.visible_tenants(tenancy, transport, token.as_ref());
         let own_tenants = token
             .as_ref()
             .filter(|_| required == RequiredAccess::TenantAdmin)
@@ -251,7 +251,7 @@ impl AccessGuard {
         admitted: Result<CallerIdentity, StatusError>,
         facts: RequestFacts,
         headers: &HeaderMap,
-        route_and_origin: &impl RequestRouteAndOrigin,
+        transport: &impl RequestRouteAndOrigin,
     ) -> Result<CallerIdentity, StatusError> {
         let RequestFacts { tenancy, required, hides_tenant } = facts;
         let caller = admitted.as_ref().ok();
@@ -277,7 +277,7 @@ impl AccessGuard {
         let token =
             caller.map_or_else(|| self.find_name(headers), |caller| Some(Arc::clone(&caller.token.as_ref()?.name)));
         let token = token.as_deref().unwrap_or_default();
-        if route_and_origin.is_routed() && (refusal.is_some() || !token.is_empty()) {
+        if transport.is_routed() && (refusal.is_some() || !token.is_empty()) {
             // Record the hash only for a token, and not for the session of a signed-in user. Each sign-in creates a new session, and the
             // admin API's list of tokens does not show sessions.
             let secret =
@@ -286,7 +286,7 @@ impl AccessGuard {
             gate.record_request(AccessAttempt {
                 token,
                 sha256: &sha256,
-                address: route_and_origin.address(),
+                address: transport.address(),
                 tenant,
                 refusal,
             });
@@ -427,7 +427,7 @@ impl AccessGuard {
         &self,
         required: RequiredAccess,
         headers: &HeaderMap,
-        route_and_origin: &impl RequestRouteAndOrigin,
+        transport: &impl RequestRouteAndOrigin,
     ) -> Result<CallerIdentity, StatusError> {
         let is_for_operators = match required {
             RequiredAccess::Needs(right) => right.is_operator_only(),
@@ -435,8 +435,8 @@ impl AccessGuard {
             RequiredAccess::Open | RequiredAccess::AnyToken | RequiredAccess::Account => false,
         };
         // An unknown path has no handler to protect, so let the router answer 404.
-        if is_for_operators && route_and_origin.is_routed() {
-            self.check_operator(route_and_origin).map_err(|reason| {
+        if is_for_operators && transport.is_routed() {
+            self.check_operator(transport).map_err(|reason| {
                 denied(format!(
                     "{reason}, and without tokens only this machine may operate the server: call http://127.0.0.1 there, or the admin port \
                      (server.admin-listen-port), or set auth.tokens-file or auth.open-admin"
@@ -447,10 +447,10 @@ impl AccessGuard {
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
-    fn check_operator(&self, route_and_origin: &impl RequestRouteAndOrigin) -> Result<(), &'static str> {
+    fn check_operator(&self, transport: &impl RequestRouteAndOrigin) -> Result<(), &'static str> {
         match self.operators {
             OperatorAccessPolicy::Everybody => Ok(()),
-            OperatorAccessPolicy::Local => route_and_origin.check_local(),
+            OperatorAccessPolicy::Local => transport.check_local(),
         }
     }
 
@@ -458,7 +458,7 @@ impl AccessGuard {
     fn visible_tenants(
         &self,
         tenancy: TenancyMode,
-        route_and_origin: &impl RequestRouteAndOrigin,
+        transport: &impl RequestRouteAndOrigin,
         token: Option<&Identity>,
     ) -> VisibleTenants {
         match (&self.tokens, token) {
@@ -471,7 +471,7 @@ impl AccessGuard {
             (Some(_), Some(identity)) if identity.has(AccessRight::Query) || identity.has(AccessRight::Admin) => {
                 VisibleTenants::Scope(identity.grant.tenants.clone())
             }
-            (None, _) if self.check_operator(route_and_origin).is_ok() => VisibleTenants::All,
+            (None, _) if self.check_operator(transport).is_ok() => VisibleTenants::All,
             _ => VisibleTenants::None,
         }
     }

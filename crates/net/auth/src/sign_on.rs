@@ -135,16 +135,16 @@ impl SignOn {
     /// Checks the configuration. Returns `None` if single sign-on is disabled.
     pub fn new(
         config: &SignOnConfig,
-        tokens: Option<&Arc<TokensFile>>,
+        tokens_file: Option<&Arc<TokensFile>>,
         clock: &SharedClock,
     ) -> anyhow::Result<Option<Self>> {
-        config.validate(tokens.is_some())?;
-        let Some(tokens) = tokens.filter(|_| !config.issuer_url.is_empty()) else { return Ok(None) };
+        config.validate(tokens_file.is_some())?;
+        let Some(tokens_file) = tokens_file.filter(|_| !config.issuer_url.is_empty()) else { return Ok(None) };
         let seal = SignInSessionCipher::new(&config.session_secret, Arc::clone(clock));
         Ok(Some(Self {
             provider: Arc::new(Provider::new(config.clone(), Arc::clone(clock))?),
             sealer: Arc::new(seal.map_err(anyhow::Error::msg)?),
-            tokens: Arc::clone(tokens),
+            tokens: Arc::clone(tokens_file),
             session_lifetime: config.session_lifetime,
             is_secure: config.external_url.starts_with("https://"),
             path: url::Url::parse(&config.external_url)?.path().trim_end_matches('/').to_owned(),

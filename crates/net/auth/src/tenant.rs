@@ -58,12 +58,12 @@ impl RequestTenants {
     }
 
     /// Returns the only tenant of a request, for a query that does not support several tenants. Fails with `invalid_argument` if the
-    /// request names more or fewer. `query_name` names the query in that error.
-    pub fn require_single_tenant(&self, query_name: &str) -> Result<&TenantId, StatusError> {
+    /// request names more or fewer. That error calls the query `operation_name`.
+    pub fn require_single_tenant(&self, operation_name: &str) -> Result<&TenantId, StatusError> {
         match self.0.as_slice() {
             [tenant] => Ok(tenant),
             tenants => Err(StatusError::invalid_argument(format!(
-                "{query_name} takes exactly one tenant, but the request names {} tenants in the header X-Scope-OrgID",
+                "{operation_name} takes exactly one tenant, but the request names {} tenants in the header X-Scope-OrgID",
                 tenants.len()
             ))),
         }

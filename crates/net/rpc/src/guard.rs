@@ -74,7 +74,7 @@ pub(crate) async fn check(
     next: Next,
 ) -> Response<Body> {
     if request.uri().path() == "/profiling/v1/input" {
-        translate_datadog_credentials(request.headers_mut(), tenancy == TenancyMode::Multi);
+        translate_datadog_credentials(request.headers_mut(), tenancy);
     }
     let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
     let AdmittedRequest { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {

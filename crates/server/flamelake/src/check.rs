@@ -9,6 +9,7 @@ use std::sync::Arc;
 use anyhow::{bail, ensure};
 use flamelake_auth::TokensFile;
 use flamelake_catalog::CATALOG_FORMAT_MAX;
+use flamelake_config::NumberSpellings;
 use flamelake_config::{
     ByteSize, ConfigSection as _, ConfiguredValues, Limits, SHORTEST_PLAUSIBLE_RETENTION_PERIOD, TenantLimits,
     format_duration, parse_duration,
@@ -177,7 +178,7 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
     // Refuse an unquoted folder name that YAML reads as a number, such as `1.10`. Earlier Flamelake releases stored the data in `1.1` in
     // that case. Using `1.10` now would silently switch an existing installation to an empty folder.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
-        if let Some((written, number)) = values.original_and_normalised_number_text(key) {
+        if let Some(NumberSpellings { written, normalised: number }) = values.original_and_normalised_number_text(key) {
             bail!(
                 "{key} is {written} in {}, which YAML reads as the number {number}, so the folder name is ambiguous. \
                  Put the name in quotes: \"{written}\", or \"{number}\" if an earlier release already stored your data under that name",

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
+use flamelake_runtime::query_memory::MemoryShortageCounts;
 use flamelake_runtime::query_memory::QueryMemoryBudget;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -61,7 +62,7 @@ impl Collector for BudgetMetrics {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let _updating = self.updating.lock();
-        let (restarts, refusals) = self.budget.restarted_and_refused_query_counts();
+        let MemoryShortageCounts { restarts, refusals } = self.budget.restarted_and_refused_query_counts();
         self.bytes.set(i64::try_from(self.budget.reserved_bytes()).unwrap_or(i64::MAX));
         self.restarts.inc_by(restarts - self.restarts.get());
         self.refusals.inc_by(refusals - self.refusals.get());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use flamelake_api::roles::inquiry::MemberResponse;
 use flamelake_api::roles::inquiry::{
     BroadcastHandler, BroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
 };
@@ -83,7 +84,7 @@ impl AdminService {
             .broadcast(BroadcastTopic::Admin, &request)
             .await
             .into_iter()
-            .filter_map(|(_, answer)| answer.ok())
+            .filter_map(|answer| answer.result.ok())
             .collect()
     }
 
@@ -94,7 +95,7 @@ impl AdminService {
             .broadcast(BroadcastTopic::Admin, &request)
             .await
             .into_iter()
-            .try_for_each(|(_, answer)| answer)
+            .try_for_each(|answer| answer.result)
     }
 
     /// Reloads the tenants and tokens from the bucket. If that fails, requests them from other cluster members.
@@ -145,23 +146,23 @@ impl AdminService {
         // requests of suspended tenants.
         let answers =
             self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await;
-        if let Some((member, _)) = answers
+        if let Some(MemberResponse { member, .. }) = answers
             .iter()
-            .find(|(_, answer)| answer.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
+            .find(|answer| answer.result.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
         {
             let why = format!(
                 "the member {member} runs an earlier release, which would ignore this change: finish the upgrade"
             );
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
-        let outdated = answers.iter().find(|(_, health)| health.as_ref().is_ok_and(|health| !health.knows_lives));
+        let outdated = answers.iter().find(|answer| answer.result.as_ref().is_ok_and(|health| !health.knows_lives));
         let decide_for_all = |state: &State| {
             let records = decide(state)?;
             let known = &state.records.tenants;
             let begins_life =
                 records.tenants.iter().any(|(name, new)| known.get(name).is_some_and(|old| old.life < new.life));
             match outdated.filter(|_| begins_life) {
-                Some((member, _)) => Err(StatusError::new(
+                Some(MemberResponse { member, .. }) => Err(StatusError::new(
                     ErrorCode::FailedPrecondition,
                     format!(
                         "the member {member} runs an earlier release, which would mix this tenant with the removed tenant of the same name: finish the upgrade"
@@ -193,7 +194,7 @@ impl AdminService {
     pub(crate) async fn read_stored_bytes(&self, only_limited: bool) -> BTreeMap<String, u64> {
         let answers =
             self.deps.members.broadcast::<BTreeMap<String, u64>>(BroadcastTopic::StoredBytes, &only_limited).await;
-        answers.into_iter().flat_map(|(_, sizes)| sizes.unwrap_or_default()).collect()
+        answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default()).collect()
     }
 
     pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedApiClient> {
@@ -209,9 +210,9 @@ impl AdminService {
     /// Adds each member's self-reported health to the ring's report.
     pub(crate) async fn describe_members(&self, mut ring: RingReport) -> RingReport {
         let version = self.deps.directory.version();
-        let mut answers = BTreeMap::from_iter(
-            self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await,
-        );
+        let answers =
+            self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await;
+        let mut answers = BTreeMap::from_iter(answers.into_iter().map(|answer| (answer.member, answer.result)));
         let unwell = |problem: String| ClusterMemberHealth {
             problem,
             runbook: "members.md#flamelakememberunhealthy".to_owned(),

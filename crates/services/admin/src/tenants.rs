@@ -129,10 +129,10 @@ impl AdminService {
     pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<TenantLimitWithOrigin> {
         let limits = self.deps.directory.limits.list_names_values_and_sources(tenant).into_iter();
         limits
-            .map(|(name, value, source)| TenantLimitWithOrigin {
-                name: name.to_owned(),
-                value,
-                source: source.to_owned(),
+            .map(|limit| TenantLimitWithOrigin {
+                name: limit.name.to_owned(),
+                value: limit.value,
+                source: limit.source.to_owned(),
             })
             .collect()
     }

@@ -4,6 +4,7 @@
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
+use flamelake_client::compare::ComparedProfiles;
 use flamelake_client::compare::compare_profile_selections;
 use flamelake_model::function_series::SelfOrTotal;
 
@@ -120,7 +121,8 @@ impl Diff {
             same_load: self.gate.same_load,
             all_functions: false,
         };
-        let Some((types, found)) = compare_profile_selections(&base, &queries, &options).await? else {
+        let compared = compare_profile_selections(&base, &queries, &options).await?;
+        let Some(ComparedProfiles { profile_type_ids: types, comparison: found }) = compared else {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
             // With `--fail-over`, fail if there are no profiles. A CI check must not pass without data.

@@ -104,7 +104,7 @@ impl Release {
     }
 
     async fn list(&self, client: &Client, screen: &Screen) -> anyhow::Result<()> {
-        let list = client.fetch_releases(&self.service, "").await?;
+        let list = client.fetch_releases(&self.service, None).await?;
         if self.output == ReleaseFormat::Json {
             return print_to_stdout(&(serde_json::to_string_pretty(&list)? + "\n"));
         }
@@ -138,7 +138,7 @@ impl Release {
     /// Fetches the release. With `--wait`, polls until it has a verdict or the timeout expires.
     async fn await_verdict(&self, client: &Client, version: &str) -> anyhow::Result<finding::Release> {
         let fetch = async || -> Result<finding::Release, CallError> {
-            let list = client.fetch_releases(&self.service, version).await?;
+            let list = client.fetch_releases(&self.service, Some(version)).await?;
             Ok(list
                 .releases
                 .into_iter()

@@ -4,6 +4,7 @@ use flamelake_analysis::compare::{
     Comparison, CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest, ProfileComparisonOptions,
 };
 use flamelake_analysis::moment::parse_time_to_unix_ms;
+use flamelake_client::compare::ComparisonSide;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::SelfOrTotal;
 use schemars::JsonSchema;
@@ -59,8 +60,10 @@ impl ToolCall for Compare {
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
         let options =
             ProfileComparisonOptions { by, limit, same_load: self.same_load, ..ProfileComparisonOptions::default() };
-        let sides = [&before, &after].map(|side| (&*side.selector, std::slice::from_ref(&side.range)));
-        let compared = context.client.fetch_profile_comparison(&after.type_id, sides, &after.stacks, &options);
+        let [baseline, candidate] = [&before, &after]
+            .map(|side| ComparisonSide { selector: side.selector.clone(), ranges_ms: vec![side.range] });
+        let compared =
+            context.client.fetch_profile_comparison(&after.type_id, &baseline, &candidate, &after.stacks, &options);
         let (found, locations) = futures::join!(compared, context.locations(&after));
         let found = found?;
         let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).to_url(&context.site));

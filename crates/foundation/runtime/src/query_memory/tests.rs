@@ -30,7 +30,8 @@ async fn queries_that_fit_alone_all_succeed() {
     let budget = budget(MemoryPressure::unlimited());
     let outcomes = join_all((0..8).map(|_| grow(&budget, 100))).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
-    assert_eq!((budget.reserved_bytes(), budget.restarted_and_refused_query_counts()), (0, (7, 0)));
+    assert_eq!(budget.reserved_bytes(), 0);
+    assert_eq!(budget.restarted_and_refused_query_counts(), MemoryShortageCounts { restarts: 7, refusals: 0 });
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,7 +60,8 @@ async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
     let budget = budget(MemoryPressure::unlimited());
     let error = grow(&budget, 129).await.unwrap_err().to_string();
     assert!(error.contains("128 MiB") && error.contains("Select fewer services"), "{error}");
-    assert_eq!((budget.reserved_bytes(), budget.restarted_and_refused_query_counts()), (0, (1, 1)));
+    assert_eq!(budget.reserved_bytes(), 0);
+    assert_eq!(budget.restarted_and_refused_query_counts(), MemoryShortageCounts { restarts: 1, refusals: 1 });
 }
 
 #[tokio::test(start_paused = true)]

@@ -17,6 +17,15 @@ pub enum BroadcastTopic {
     StoredBytes = 3,
 }
 
+/// One cluster member's response to a broadcast request.
+#[derive(Debug)]
+pub struct MemberResponse<A> {
+    /// The name of the member.
+    pub member: String,
+    /// The decoded response, or the reason why the request to this member failed.
+    pub result: Result<A, StatusError>,
+}
+
 /// Answers the requests of one topic.
 #[async_trait]
 pub trait BroadcastHandler: Send + Sync {
@@ -38,11 +47,14 @@ impl dyn Broadcaster {
         &self,
         topic: BroadcastTopic,
         request: &impl Serialize,
-    ) -> Vec<(String, Result<A, StatusError>)> {
+    ) -> Vec<MemberResponse<A>> {
         let answers = self.ask_in_json(topic, encode_cluster_message_as_json(request)).await;
         answers
             .into_iter()
-            .map(|(member, answer)| (member, answer.and_then(|json| decode_broadcast_json(&json))))
+            .map(|(member, answer)| MemberResponse {
+                member,
+                result: answer.and_then(|json| decode_broadcast_json(&json)),
+            })
             .collect()
     }
 }

@@ -23,19 +23,27 @@ const ENTRIES_MAX: usize = 50_000;
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
+/// A day in UTC, as the number of days since 1 January 1970.
+pub type UnixDay = i64;
+/// The usage counters of one tenant, by service name.
+pub type UsageByService = BTreeMap<String, ServiceUsageCounters>;
+/// The usage counters of several tenants. Each key is a [`TenantLife`] as text.
+pub type UsageByTenant = BTreeMap<String, UsageByService>;
+
 /// The usage counters of one day, by tenant and service. The outer key is a [`TenantLife`] as text: `acme` for the first tenant of that
 /// name, or `acme@1` after it was removed and created again. The old and the new tenant are therefore counted separately.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, ServiceUsageCounters>>);
+pub struct DailyUsage(pub UsageByTenant);
 
 impl DailyUsage {
-    /// Adds the usage counters of `other` to these. If `tenant` is given, only its counters are added, including those of any other tenant
-    /// that has had the same name. For `acme`, these are the keys `acme`, `acme@1` and so on.
-    pub fn add_counters_from(&mut self, other: &Self, tenant: Option<&str>) {
-        let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
+    /// Adds the usage counters of `other` to these. If `only_tenant` is given, only its counters are added, including those of any other
+    /// tenant that has had the same name. For `acme`, these are the keys `acme`, `acme@1` and so on.
+    pub fn add_counters_from(&mut self, other: &Self, only_tenant: Option<&str>) {
+        let first = only_tenant.and_then(|tenant| other.0.get_key_value(tenant));
         // In ASCII, `A` comes right after `@`. So this range has exactly the keys that begin with `name@`.
-        let later = tenant.into_iter().flat_map(|tenant| other.0.range(format!("{tenant}@")..format!("{tenant}A")));
-        for (tenant, services) in other.0.iter().take_while(|_| tenant.is_none()).chain(first).chain(later) {
+        let later =
+            only_tenant.into_iter().flat_map(|tenant| other.0.range(format!("{tenant}@")..format!("{tenant}A")));
+        for (tenant, services) in other.0.iter().take_while(|_| only_tenant.is_none()).chain(first).chain(later) {
             let own = self.0.entry(tenant.clone()).or_default();
             services.iter().for_each(|(service, work)| own.entry(service.clone()).or_default().add(work));
         }
@@ -47,7 +55,7 @@ impl DailyUsage {
 pub struct UsageMeter {
     lives: TenantLives,
     /// The counts of each day, and how many pairs of tenant and service they contain.
-    days: Mutex<BTreeMap<i64, (DailyUsage, usize)>>,
+    days: Mutex<BTreeMap<UnixDay, (DailyUsage, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
 }
 
@@ -89,12 +97,12 @@ impl UsageMeter {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }
 
-    /// Adds these usage counters to `days`, for one tenant or, if `tenant` is `None`, for all.
-    pub fn add_to_daily_usage(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
+    /// Adds these usage counters to `totals`, for one tenant or, if `only_tenant` is `None`, for all.
+    pub fn add_to_daily_usage(&self, totals: &mut BTreeMap<UnixDay, DailyUsage>, only_tenant: Option<&str>) {
         self.days
             .lock()
             .iter()
-            .for_each(|(day, (own, _))| days.entry(*day).or_default().add_counters_from(own, tenant));
+            .for_each(|(day, (own, _))| totals.entry(*day).or_default().add_counters_from(own, only_tenant));
     }
 
     /// The size of a tenant's blocks, as a compactor last reported it. Sizes are reported only for tenants with a storage limit.

@@ -4,6 +4,7 @@
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::compare::ProfileComparisonOptions;
+use flamelake_client::compare::ComparedProfiles;
 use flamelake_client::compare::compare_profile_selections;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::TABLE_ROWS_MAX;
@@ -35,7 +36,8 @@ pub(super) async fn show(
         ..ProfileComparisonOptions::default()
     };
     let compared = compare_profile_selections(base, queries, &options).await?;
-    let Some((types, found)) = compared.filter(|(_, found)| found.baseline.profiles + found.candidate.profiles > 0)
+    let Some(ComparedProfiles { profile_type_ids: types, comparison: found }) =
+        compared.filter(|compared| compared.comparison.baseline.profiles + compared.comparison.candidate.profiles > 0)
     else {
         show_warnings(queries.client());
         if gate.fail_over.is_some() && !view.fail_if_empty {

@@ -30,9 +30,9 @@ pub struct SqlCommandArguments {
 }
 
 impl SqlCommandArguments {
-    /// Parses the arguments, using `server_key_specs` to recognise which server flags take a value. Returns `None` if the user asked for
+    /// Parses the arguments, using `server_config_keys` to recognise which server flags take a value. Returns `None` if the user asked for
     /// help.
-    pub fn parse(arguments: &[String], server_key_specs: &[ConfigKeySpec]) -> anyhow::Result<Option<Self>> {
+    pub fn parse(arguments: &[String], server_config_keys: &[ConfigKeySpec]) -> anyhow::Result<Option<Self>> {
         let mut all = Self {
             statement: None,
             tenant: TenantId::anonymous(),
@@ -70,7 +70,7 @@ impl SqlCommandArguments {
                 "until" => all.until_ms = Some(time(&value()?)?),
                 _ => {
                     all.flags.push(argument.clone());
-                    let spec = server_key_specs
+                    let spec = server_config_keys
                         .iter()
                         .find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
                     let stands_alone = spec.is_some_and(|spec| spec.kind == "bool");
