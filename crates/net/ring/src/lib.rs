@@ -46,10 +46,13 @@ pub use member::{
     ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
     MemberStateSharedWithPeers, RING_TOKENS_PER_MEMBER_MAX,
 };
+pub use membership::ReadOnlySinceMs;
 pub use membership::{MemberIdentity, Membership};
 pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};
+pub use ring::MemberRemovalOutcome;
 pub use ring::{ForgetMemberOutcome, Ring, RingDeps, RingHandle};
+pub use snapshot::PositionAmongCompactors;
 pub use snapshot::{MemberStatus, RingSnapshot};
 pub use spread::IngesterShardingRule;
 pub use store::{

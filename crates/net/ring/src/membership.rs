@@ -25,6 +25,9 @@ use crate::view::View;
 const ROUNDS_MAX: u32 = 200;
 const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 
+/// The Unix time in milliseconds at which a member became read-only, or `None` if the member accepts pushes.
+pub type ReadOnlySinceMs = Option<i64>;
+
 /// The identity under which this process registers.
 #[derive(Clone, Debug)]
 pub struct MemberIdentity {
@@ -122,7 +125,7 @@ impl Membership {
     /// Stops or resumes accepting pushes. Returns the Unix time in milliseconds at which this member became read-only, or `None` if it
     /// accepts pushes. A repeated call does not change that time.
     #[boxed]
-    pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
+    pub async fn set_read_only(&self, read_only: bool) -> Result<ReadOnlySinceMs, RingError> {
         let now = self.registrar.now_ms();
         self.registrar
             .update(|own| {

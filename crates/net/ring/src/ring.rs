@@ -229,16 +229,20 @@ impl RingHandle {
         Ok(ForgetMemberOutcome::RemovedWithItsLog)
     }
 
-    /// Removes a dead member from the ring after another ingester has recovered its write-ahead log. Returns `false` if the member has
-    /// registered again or is alive, or if the ring has changed. The caller should then check again.
+    /// Removes a dead member from the ring after another ingester has recovered its write-ahead log. If the removal is skipped, the
+    /// caller should check again.
     #[boxed]
-    pub async fn try_remove_after_log_recovery(&self, member: &ClusterMemberRecord) -> Result<bool, RingError> {
+    pub async fn try_remove_after_log_recovery(
+        &self,
+        member: &ClusterMemberRecord,
+    ) -> Result<MemberRemovalOutcome, RingError> {
         let view = View::from(self.store.list().await?);
         let same = view.members.get(&member.id).is_some_and(|stored| stored.value.incarnation == member.incarnation);
         if !same || view.is_healthy(member) {
-            return Ok(false);
+            return Ok(MemberRemovalOutcome::Skipped);
         }
-        Ok(self.store.commit(removal_transaction(&view, &member.id, self.member_list_version())).await?)
+        let committed = self.store.commit(removal_transaction(&view, &member.id, self.member_list_version())).await?;
+        Ok(if committed { MemberRemovalOutcome::Removed } else { MemberRemovalOutcome::Skipped })
     }
 }
 
@@ -262,6 +266,15 @@ fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
          `flamelake ring --forget {id} --accept-loss` removes the member, and its profiles that are not yet in blocks are lost \
          (docs/runbooks/members.md#a-volume-is-lost)"
     ))
+}
+
+/// The result of an attempt to remove a dead member from the ring.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberRemovalOutcome {
+    /// The member was removed.
+    Removed,
+    /// The ring was left as it is, because the member is alive or has registered again, or because the ring has changed.
+    Skipped,
 }
 
 /// The outcome of [`RingHandle::forget_dead_member`].

@@ -48,6 +48,15 @@ struct RoleRing {
     ring: TokenRing,
 }
 
+/// A compactor's position among the compactors that can be assigned work, for example index 1 of 3.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PositionAmongCompactors {
+    /// The position of the compactor, from 0.
+    pub index: usize,
+    /// The number of compactors that can be assigned work.
+    pub count: usize,
+}
+
 /// The members of the cluster at one moment. It also tells which member is responsible for a given service, block or tenant.
 #[derive(Clone, Debug, Default)]
 pub struct RingSnapshot {
@@ -100,10 +109,10 @@ impl RingSnapshot {
         self.members_with_role(role).filter(|seen| seen.accepts_work()).count()
     }
 
-    /// Up to `count` ingesters that accept writes, in order of preference: the owner of the position `key` on the hash ring, then its
+    /// Up to `max_results` ingesters that accept writes, in order of preference: the owner of `position` on the hash ring, then its
     /// neighbours.
-    pub fn ingesters_for_ring_position(&self, key: HashRingPosition, count: usize) -> Vec<Arc<ClusterMemberRecord>> {
-        self.ingesters.neighbours(&self.members, key, count, MemberStatus::accepts_pushes)
+    pub fn ingesters_for_ring_position(&self, position: HashRingPosition, max_results: usize) -> Vec<Arc<ClusterMemberRecord>> {
+        self.ingesters.neighbours(&self.members, position, max_results, MemberStatus::accepts_pushes)
     }
 
     /// Returns up to `max_results` ingesters that accept pushes for a service, in order of preference. The first ones are the
@@ -144,9 +153,10 @@ impl RingSnapshot {
 
     /// Returns the index of the member among the usable compactors, and the number of those compactors. `None` if the member is not one of
     /// them.
-    pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<(usize, usize)> {
+    pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<PositionAmongCompactors> {
         let mut usable = self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.accepts_work());
-        Some((usable.position(|seen| seen.member.id == *id)?, self.count_usable_members(ClusterRole::Compactor)))
+        let index = usable.position(|seen| seen.member.id == *id)?;
+        Some(PositionAmongCompactors { index, count: self.count_usable_members(ClusterRole::Compactor) })
     }
 
     /// The highest format version of catalogs and blocks that all members read. Members that are down count too, because they may come

@@ -60,10 +60,14 @@ impl RequestRouteAndOrigin for RoutedRequest<'_> {
 #[derive(Clone, Debug)]
 pub struct AdminCaller(pub String);
 
-/// The tenants whose access tokens the caller may manage. `None` for an operator, who is not restricted. The value is stored in the
-/// request's extensions.
+/// The tenants whose access tokens the caller may manage. The value is stored in the request's extensions.
 #[derive(Clone, Debug)]
-pub struct ManageableTenants(pub Option<Vec<TenantId>>);
+pub enum ManageableTenants {
+    /// The caller is an operator, who is not restricted.
+    All,
+    /// The caller may manage only the tokens of these tenants.
+    Only(Vec<TenantId>),
+}
 
 /// Checks the credentials and permissions of a request, and refuses it if they are insufficient. Otherwise passes it to `next`, with the
 /// tenant header that `guard` chose.
@@ -96,7 +100,7 @@ pub(crate) async fn check(
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
         let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
         request.extensions_mut().insert(actor);
-        request.extensions_mut().insert(ManageableTenants(own_tenants));
+        request.extensions_mut().insert(own_tenants.map_or(ManageableTenants::All, ManageableTenants::Only));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // If an access token is valid for several tenants, the request itself must name the tenant. If it names none, a handler that needs a

@@ -148,8 +148,17 @@ pub fn build_peer_request<T>(message: T, timeout: Duration) -> Request<T> {
     request
 }
 
+/// A request from another Flamelake process whose protocol version is supported.
+#[derive(Debug)]
+pub struct PeerRequest<T> {
+    /// The decoded message.
+    pub message: T,
+    /// How long the caller waits for the response. `None` if the caller sent no valid `grpc-timeout`.
+    pub timeout: Option<Duration>,
+}
+
 /// Checks the caller's protocol version, and returns the message and the caller's timeout.
-pub fn accept_peer_request<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
+pub fn accept_peer_request<T>(request: Request<T>) -> Result<PeerRequest<T>, Status> {
     let header = request.metadata().get(PROTOCOL_HEADER).and_then(|value| value.to_str().ok());
     match header.and_then(|text| text.parse::<u32>().ok()) {
         Some(protocol) if (PROTOCOL_OLDEST..=PROTOCOL).contains(&protocol) => {}
@@ -165,7 +174,7 @@ pub fn accept_peer_request<T>(request: Request<T>) -> Result<(T, Option<Duration
         }
     }
     let timeout = request.metadata().get("grpc-timeout").and_then(|value| parse_timeout(value.to_str().ok()?));
-    Ok((request.into_inner(), timeout))
+    Ok(PeerRequest { message: request.into_inner(), timeout })
 }
 
 /// Parses `grpc-timeout`, which the gRPC specification defines as `<digits><unit>`.
@@ -216,13 +225,13 @@ pub fn was_never_sent(status: &Status) -> bool {
 }
 
 /// Converts the status of a failed call to an error that names the peer. An unreachable peer gives `unavailable`.
-pub fn error_from_peer_status(peer: &str, status: &Status) -> StatusError {
+pub fn error_from_peer_status(peer_name: &str, status: &Status) -> StatusError {
     let mut error = from_grpc_status(status);
     let is_transport = std::error::Error::source(status).is_some();
     if is_transport && matches!(error.code, ErrorCode::Unknown | ErrorCode::Internal | ErrorCode::Canceled) {
         error.code = ErrorCode::Unavailable;
     }
-    error.message = format!("{peer}: {}", error.message);
+    error.message = format!("{peer_name}: {}", error.message);
     error
 }
 
@@ -244,7 +253,7 @@ mod tests {
     #[test]
     fn other_protocols_are_refused_with_the_remedy() {
         let ours = build_peer_request((), Duration::from_secs(3));
-        assert_eq!(accept_peer_request(ours).unwrap().1, Some(Duration::from_secs(3)));
+        assert_eq!(accept_peer_request(ours).unwrap().timeout, Some(Duration::from_secs(3)));
         let mut newer = build_peer_request((), Duration::ZERO);
         newer.metadata_mut().insert(PROTOCOL_HEADER, MetadataValue::from(99));
         assert!(accept_peer_request(newer).unwrap_err().message().contains("one version at a time"));

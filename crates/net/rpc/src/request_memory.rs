@@ -141,10 +141,10 @@ impl RequestMemoryAccount {
         share.take(bytes).map_err(|refusal| share.refuse(refusal))
     }
 
-    /// Keeps `charge`, a reservation in the separate memory budget for queries, until the request is answered.
-    pub fn hold_query_reservation(&self, charge: MemoryReservation) {
+    /// Keeps a reservation in the separate memory budget for queries until the request is answered.
+    pub fn hold_query_reservation(&self, reservation: MemoryReservation) {
         if let Some(share) = &self.0 {
-            share.charges.lock().push(charge);
+            share.charges.lock().push(reservation);
         }
     }
 

@@ -13,6 +13,7 @@ use flamelake_block::meta::WriteAheadLogRange;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
+use flamelake_compactor::MergeOutcome;
 use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants};
 use flamelake_config::Limits;
 use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
@@ -153,8 +154,9 @@ async fn merge(folder: &Path) -> (f64, u64) {
     assert_eq!(job.blocks.len(), BLOCKS as usize, "the blocks were prepared");
     let cpu = cpu_seconds();
     let memory = peak_bytes();
-    assert!(
+    assert_eq!(
         compactor.try_merge_into_one_block(&tenant, &state, &job).await.expect("the merge succeeds"),
+        MergeOutcome::Committed,
         "the merge was not committed"
     );
     (cpu_seconds() - cpu, peak_bytes() - memory)

@@ -32,6 +32,18 @@ const LOST_RACES_MAX: usize = 3;
 /// A merge counts as small if the total size of its source blocks is at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
 const SMALL_SHARE: u64 = 1024;
 
+/// Whether the catalog accepted the result of a merge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MergeOutcome {
+    /// The merged blocks have replaced the source blocks.
+    Committed,
+    /// The merged blocks were discarded, because another commit had already removed one of the source blocks.
+    Conflict,
+}
+
+/// A number of merges whose results were committed to the catalog.
+pub type CommittedMergeCount = usize;
+
 /// The result of one tenant's turn at merging. Tenants take turns of limited length, so that one tenant cannot delay the others.
 #[derive(Clone, Copy, Debug, Default)]
 struct Turn {
@@ -45,7 +57,7 @@ impl Compactor {
     ///
     /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
     #[boxed]
-    pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
+    pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<CommittedMergeCount, MergeError> {
         Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
     }
 
@@ -104,11 +116,11 @@ impl Compactor {
                 continue;
             }
             match self.try_run_merge_task(tenant, &state, &task).await {
-                Ok(true) => {
+                Ok(MergeOutcome::Committed) => {
                     turn.merges += 1;
                     lost = 0;
                 }
-                Ok(false) => lost += 1,
+                Ok(MergeOutcome::Conflict) => lost += 1,
                 Err(failed) => self.handle_failure(tenant, &task.job, failed).await?,
             }
         }
@@ -199,26 +211,25 @@ impl Compactor {
         if bytes <= self.config.memory_bytes_max.0 / SMALL_SHARE { 1 } else { SMALL_MERGES }
     }
 
-    /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of the
-    /// source blocks.
+    /// Replaces the job's blocks with one block that holds the same rows.
     pub async fn try_merge_into_one_block(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         job: &BlocksToMerge,
-    ) -> Result<bool, MergeError> {
+    ) -> Result<MergeOutcome, MergeError> {
         self.try_run_merge_task(tenant, state, &MergeTask::from(job.clone())).await
     }
 
     /// Runs a merge whose rows may be divided among several result blocks, by shard (a subset of the tenant's services) or by time. A
-    /// single commit adds all results. Returns `false` if another commit has already removed one of the source blocks.
+    /// single commit adds all results.
     #[boxed]
     pub async fn try_run_merge_task(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         task: &MergeTask,
-    ) -> Result<bool, MergeError> {
+    ) -> Result<MergeOutcome, MergeError> {
         self.replace_blocks(tenant, state, task, RemovalReason::Merged).await
     }
 
@@ -229,7 +240,7 @@ impl Compactor {
         state: &CatalogState,
         task: &MergeTask,
         reason: RemovalReason,
-    ) -> Result<bool, MergeError> {
+    ) -> Result<MergeOutcome, MergeError> {
         let job = &task.job;
         let started = self.deps.clock.monotonic();
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
@@ -259,11 +270,11 @@ impl Compactor {
             CatalogCommitOutcome::Invalid { why, .. } => {
                 self.metrics.lost_races_total.inc();
                 info!(%tenant, block = %id, %why, "the merged block was discarded, because a concurrent commit changed its source blocks");
-                return Ok(false);
+                return Ok(MergeOutcome::Conflict);
             }
             // `Rebuild` is not expected here. The catalog returns it only for a commit that adds rows from a write-ahead log, which a merge
             // never does.
-            CatalogCommitOutcome::Rebuild { .. } => return Ok(false),
+            CatalogCommitOutcome::Rebuild { .. } => return Ok(MergeOutcome::Conflict),
         }
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
         self.metrics.merge_seconds.observe(seconds);
@@ -274,7 +285,7 @@ impl Compactor {
             samples = counts.samples, duplicates = counts.duplicates, bytes_in, bytes, results, seconds,
             hourly = task.hourly_labels.is_some().then_some(true), "blocks merged"
         );
-        Ok(true)
+        Ok(MergeOutcome::Committed)
     }
 
     /// Handles a failed merge. If a retry would fail in the same way, the blocks at fault are excluded from merging. Any other error is

@@ -33,6 +33,18 @@ use crate::Compactor;
 use crate::config::TENANTS_AT_ONCE;
 use crate::error::DeleteError;
 
+/// A number of delete requests that are not done yet.
+pub type PendingDeleteCount = usize;
+
+/// Which delete requests a compactor works on in one round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeleteRoundScope {
+    /// Only the requests of tenants for which this process has just accepted a request.
+    NewlyAccepted,
+    /// Also the pending requests of all tenants that this compactor is responsible for.
+    AllOwnedTenants,
+}
+
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. If all ingesters respond, it also sets the fence:
     /// the position in each write-ahead log up to which the delete applies.
@@ -103,7 +115,7 @@ impl Compactor {
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
-    pub async fn advance_tenant_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
+    pub async fn advance_tenant_deletes(&self, tenant: &TenantId) -> Result<PendingDeleteCount, DeleteError> {
         let mut pending = 0;
         let mut failed = None;
         for id in self.pending_deletes(tenant).await? {
@@ -181,13 +193,12 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// Advances the delete requests that this process has just accepted. If `scan_owned_tenants` is true, also advances the pending
-    /// requests of all tenants that this compactor is responsible for.
+    /// Advances the delete requests in `scope` as far as possible.
     #[boxed]
-    pub async fn advance_delete_requests(&self, scan_owned_tenants: bool) {
+    pub async fn advance_delete_requests(&self, scope: DeleteRoundScope) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
-        if scan_owned_tenants {
+        if scope == DeleteRoundScope::AllOwnedTenants {
             notices = notices::list(&self.deps.bucket).await.unwrap_or_else(|error| {
                 self.metrics.delete_failures_total.inc();
                 warn!(
@@ -220,7 +231,7 @@ impl Compactor {
                 }
             }
         }
-        if scan_owned_tenants {
+        if scope == DeleteRoundScope::AllOwnedTenants {
             self.metrics.deletes_pending.set(i64::try_from(pending).unwrap_or(i64::MAX));
         }
     }

@@ -37,8 +37,10 @@ mod status;
 mod error;
 mod metrics;
 
+pub use compact::{CommittedMergeCount, MergeOutcome};
 pub use config::CompactorConfig;
 pub use delete::{BlockRewrite, DeleteRequest, delete_api_routes};
+pub use delete::{DeleteRoundScope, PendingDeleteCount};
 pub use error::{DeleteError, MergeError};
 pub use merge::ProfileIdsBySeries;
 pub use ownership::{CompactorIndexAndCount, OwnsAllTenants, TenantOwnership};

@@ -23,6 +23,7 @@ use tracing::warn;
 use crate::active_merges::ActiveMerges;
 use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
+use crate::delete::DeleteRoundScope;
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
@@ -103,8 +104,8 @@ impl Compactor {
 
     /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
-    pub fn with_derived_data_store(mut self, data: Arc<dyn ProfileRemovalListener>) -> Self {
-        self.derived.push(data);
+    pub fn with_derived_data_store(mut self, listener: Arc<dyn ProfileRemovalListener>) -> Self {
+        self.derived.push(listener);
         self
     }
 
@@ -143,14 +144,14 @@ impl Compactor {
         };
         let deleting = async {
             loop {
-                self.advance_delete_requests(true).await;
+                self.advance_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
                 let next = self.deps.clock.sleep(self.config.cleanup_interval);
                 let mut next = std::pin::pin!(next);
                 loop {
                     tokio::select! {
                         biased;
                         () = &mut next => break,
-                        () = self.delete_accepted.notified() => self.advance_delete_requests(false).await,
+                        () = self.delete_accepted.notified() => self.advance_delete_requests(DeleteRoundScope::NewlyAccepted).await,
                     }
                 }
             }

@@ -49,11 +49,11 @@ macro_rules! method {
 impl Querier {
     /// Returns the methods of the public query service.
     ///
-    /// `async_stacktrace_merger` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true
+    /// `async_query_handler` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true
     /// if the server also offers recording rules.
     pub fn rpc_routes(
         &self,
-        async_stacktrace_merger: Option<Arc<dyn StacktraceMerger>>,
+        async_query_handler: Option<Arc<dyn StacktraceMerger>>,
         has_recording_rules: bool,
     ) -> RpcRouter {
         let router = about::rpc(has_recording_rules);
@@ -62,7 +62,7 @@ impl Querier {
         let router = method!(router, self, "LabelValues", label_values);
         let router = method!(router, self, "Series", series_labels);
         let router =
-            stacktraces(router, self.clone(), async_stacktrace_merger.unwrap_or_else(|| Arc::new(self.clone())));
+            stacktraces(router, self.clone(), async_query_handler.unwrap_or_else(|| Arc::new(self.clone())));
         let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
         let export = in_turn!(self, "SelectMergeProfile", merge_profile);
         let router = router.with_unary_method_returning_protobuf_bytes(

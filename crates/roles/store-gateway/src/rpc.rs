@@ -45,7 +45,7 @@ impl StoreGatewayService for StoreGatewayRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let (request, timeout) = peer::accept_peer_request(request)?;
+        let peer::PeerRequest { message: request, timeout } = peer::accept_peer_request(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, RingRegistrar};
+use flamelake_ring::ReadOnlySinceMs;
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, MemberLifecycleState, Ring, RingError, RingHandle};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
@@ -195,7 +196,7 @@ impl Cluster {
     }
 
     /// Switches the ingester's read-only mode on or off. Returns when the mode began, in Unix milliseconds, or `None` if it is now off.
-    pub async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
+    pub async fn set_read_only(&self, read_only: bool) -> Result<ReadOnlySinceMs, RingError> {
         self.registration.set_read_only(read_only).await
     }
 
@@ -231,13 +232,13 @@ impl Cluster {
         self.config.commit_within
     }
 
-    /// Writes the ingester's rows to blocks, closes its write-ahead log, and leaves the cluster. It then waits for `keep_answering_for`, so
+    /// Writes the ingester's rows to blocks, closes its write-ahead log, and leaves the cluster. It then waits for `query_drain_time`, so
     /// that running queries can finish.
     ///
     /// Returns `false` on failure. The process then stays a member, and its log is read at its next start or by another ingester.
     #[boxed]
-    pub async fn try_leave_ring(&self, ingester: Option<&Arc<Ingester>>, keep_answering_for: Duration) -> bool {
-        if let Some(ingester) = ingester
+    pub async fn try_leave_ring(&self, ingester_to_flush: Option<&Arc<Ingester>>, query_drain_time: Duration) -> bool {
+        if let Some(ingester) = ingester_to_flush
             && !run_with_timeout(
                 &self.clock,
                 "write all rows into blocks before leaving the ring",
@@ -254,7 +255,7 @@ impl Cluster {
         let left =
             run_with_timeout(&self.clock, "leave the ring", RING_UPDATE_TIMEOUT, self.registration.leave()).await;
         if left {
-            self.clock.sleep(keep_answering_for).await;
+            self.clock.sleep(query_drain_time).await;
         }
         left
     }

@@ -96,7 +96,8 @@ impl Broadcaster for ClusterRequestBroadcaster {
 #[async_trait]
 impl InquiryService for ClusterRequestBroadcaster {
     async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
-        let (v1::AskRequest { topic, json }, timeout) = peer::accept_peer_request(request)?;
+        let peer::PeerRequest { message: v1::AskRequest { topic, json }, timeout } =
+            peer::accept_peer_request(request)?;
         let answer = async {
             self.answer(topic, &json)
                 .await

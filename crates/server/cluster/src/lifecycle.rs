@@ -71,17 +71,17 @@ impl ProcessLifecycle {
         self.0.run_unless_task_fails(step).await
     }
 
-    /// Starts a task that serves a port. At shutdown, the `CancellationToken` that is passed to `serve` is cancelled. Requests in flight
-    /// then have `drain_timeout` to finish.
+    /// Starts a task that serves a port. At shutdown, the `CancellationToken` that is passed to `run_server` is cancelled. Requests in
+    /// flight then have `drain_timeout` to finish.
     pub fn serve_port<F: Future<Output = ()> + Send + 'static>(
         &mut self,
-        name: &'static str,
+        task_name: &'static str,
         drain_timeout: Duration,
-        serve: impl FnOnce(CancellationToken) -> F + Send + 'static,
+        run_server: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) {
         self.0
             .set_shutdown_stage_of_next_tasks(PORTS)
-            .spawn_task(name, drain_timeout + MARGIN, |stop| infallible(serve(stop)));
+            .spawn_task(task_name, drain_timeout + MARGIN, |stop| infallible(run_server(stop)));
     }
 
     /// Stops the process if watching the cluster's member list fails, and revokes the process's etcd lease at shutdown. Call it as soon as
@@ -129,8 +129,8 @@ impl ProcessLifecycle {
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.
-    pub fn add_shutdown_notification(&mut self, name: &'static str, notify: impl Future<Output = ()> + Send + 'static) {
-        self.0.set_shutdown_stage_of_next_tasks(NOTIFY).add_shutdown_hook(name, MARGIN, notify);
+    pub fn add_shutdown_notification(&mut self, name: &'static str, hook: impl Future<Output = ()> + Send + 'static) {
+        self.0.set_shutdown_stage_of_next_tasks(NOTIFY).add_shutdown_hook(name, MARGIN, hook);
     }
 
     /// Joins the ring, calls `on_ready`, runs until `shutdown` completes, and then stops all tasks in order.

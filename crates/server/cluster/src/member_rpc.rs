@@ -38,7 +38,7 @@ pub fn member_list_grpc_service(ring: RingHandle, clock: SharedClock) -> MemberS
 #[tonic::async_trait]
 impl MemberService for MemberRpc {
     async fn note(&self, request: Request<v1::NoteRequest>) -> Result<Response<v1::NoteResponse>, Status> {
-        let (request, _) = peer::accept_peer_request(request)?;
+        let request = peer::accept_peer_request(request)?.message;
         tokio::select! {
             biased;
             _ = self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= request.epoch) => {}

@@ -11,6 +11,7 @@ use flamelake_api::roles::{
     StoreGatewayLocator,
 };
 use flamelake_model::{StatusError, TenantId};
+use flamelake_ring::PositionAmongCompactors;
 use flamelake_ring::{self as ring, ClusterRole, HashRingPosition, MemberId, MemberStatus, RingHandle};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::try_join_all;
@@ -108,7 +109,7 @@ impl RingMembers {
 
     /// Returns the index of this process among the compactors that can be assigned work, and the number of these compactors. `None` if this
     /// process is not one of them.
-    pub fn local_compactor_index_and_count(&self) -> Option<(usize, usize)> {
+    pub fn local_compactor_index_and_count(&self) -> Option<PositionAmongCompactors> {
         self.ring.snapshot().compactor_index_and_count(&self.own)
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_ingester::Ingester;
+use flamelake_ring::MemberRemovalOutcome;
 use flamelake_ring::{ClusterMemberRecord, MemberId, RingHandle};
 use flamelake_runtime::clock::SharedClock;
 use tokio_util::sync::CancellationToken;
@@ -63,10 +64,10 @@ impl Recoverer {
             return;
         }
         match self.ring.try_remove_after_log_recovery(member).await {
-            Ok(true) => {
+            Ok(MemberRemovalOutcome::Removed) => {
                 info!(member = %member.id, "recovered the log of a lost ingester and removed the ingester from the ring")
             }
-            Ok(false) => {
+            Ok(MemberRemovalOutcome::Skipped) => {
                 info!(member = %member.id, "did not remove a recovered ingester, because it is back or the ring has changed")
             }
             Err(error) => {

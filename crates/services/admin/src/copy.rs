@@ -147,7 +147,7 @@ impl TenantsAndTokensSnapshot {
         &self,
         bucket: &Bucket,
         clock: &SharedClock,
-        audit_text: &str,
+        audit_log_message: &str,
     ) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
         if stored.has_same_tenants_and_tokens(self) {
@@ -160,7 +160,7 @@ impl TenantsAndTokensSnapshot {
             ..Change::default()
         };
         let directory = TenantDirectory::without_server(bucket, clock)?;
-        match directory.append(RESTORE_AUTHOR, audit_text, change).await? {
+        match directory.append(RESTORE_AUTHOR, audit_log_message, change).await? {
             true => directory.write_version_marker().await,
             false => Err(StatusError::unavailable(
                 "a server or another restore is changing the tenants and tokens: stop it, and try again",

@@ -33,6 +33,7 @@ pub use copy::TenantsAndTokensSnapshot;
 pub use directory::TenantDirectory;
 pub use records::RestoreOrigin;
 pub use restore::{PrepareTargetTenantRequest, TenantsInRestoreTarget};
+pub use rewind::RollbackOutcome;
 pub use rewind::TenantsAndTokensRollback;
 pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;

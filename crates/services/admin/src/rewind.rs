@@ -28,9 +28,18 @@ pub struct TenantsAndTokensRollback<'a> {
     pub undone_tokens: &'a BTreeSet<String>,
 }
 
+/// The result of rolling the tenants and tokens back.
+#[derive(Debug)]
+pub struct RollbackOutcome {
+    /// The tenants and tokens to restore.
+    pub tenants_and_tokens: TenantsAndTokensSnapshot,
+    /// Notes for the operator about changes since the backup snapshot.
+    pub notes: Vec<String>,
+}
+
 impl TenantsAndTokensRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn restored_tenants_and_tokens(self) -> Result<(TenantsAndTokensSnapshot, Vec<String>), StatusError> {
+    pub fn restored_tenants_and_tokens(self) -> Result<RollbackOutcome, StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {
@@ -48,7 +57,7 @@ impl TenantsAndTokensRollback<'_> {
             records.tenants.extend(record.map(|record| (name.clone(), record)));
         }
         self.rewind_tokens(&mut records, &mut notes)?;
-        Ok((TenantsAndTokensSnapshot::from_records(records), notes))
+        Ok(RollbackOutcome { tenants_and_tokens: TenantsAndTokensSnapshot::from_records(records), notes })
     }
 
     fn is_undone(self, tenant: &TenantId) -> bool {

@@ -175,8 +175,8 @@ pub(crate) fn find_token<'r>(
 }
 
 /// Whether the caller may see, create and revoke a token for these tenants.
-pub(crate) fn may_manage(ManageableTenants(own): &ManageableTenants, tenants: &[String]) -> bool {
-    let Some(own) = own else { return true };
+pub(crate) fn may_manage(caller: &ManageableTenants, tenants: &[String]) -> bool {
+    let ManageableTenants::Only(own) = caller else { return true };
     tenants.iter().all(|name| name != ALL_TENANTS && own.iter().any(|tenant| tenant.as_str() == name))
 }
 
@@ -229,7 +229,8 @@ mod tests {
             apply(&mut state, &order("ci", tenant, is_of_operator)).unwrap();
         }
         let owner = |state: &State, caller: Option<&str>, tenants: Option<&[String]>| {
-            let caller = ManageableTenants(caller.map(|name| vec![TenantId::parse(name).unwrap()]));
+            let own_tenants = caller.map(|name| vec![TenantId::parse(name).unwrap()]);
+            let caller = own_tenants.map_or(ManageableTenants::All, ManageableTenants::Only);
             let found = find_token(&state.records, &caller, "ci", tenants);
             found.map(|(_, token)| token.tenants[0].clone()).map_err(|error| error.code)
         };

@@ -51,7 +51,7 @@ impl AdminService {
             created_at_ms: self.now_ms(),
             expires_at_ms: request.expires_at_ms,
             revoked_at_ms: None,
-            is_of_operator: caller.tenants.0.is_none(),
+            is_of_operator: matches!(caller.tenants, ManageableTenants::All),
             renewals: None,
         };
         check_request(caller, name, &token)?;
@@ -110,7 +110,7 @@ impl AdminService {
         let with_use = |details: AccessTokenDetails, sha256: &str, author: TokenCreatorKind| {
             // Releases up to 0.3.0 recorded the last use of each token under its name. Customers' tokens can share a name, so such a
             // record could belong to another tenant. Use it only if the caller is an operator and the token was not created by a customer.
-            let sees_names = own.0.is_none() && author != TokenCreatorKind::Customer;
+            let sees_names = matches!(own, ManageableTenants::All) && author != TokenCreatorKind::Customer;
             let by_name = uses.get(&details.name).filter(|_| sees_names);
             let last = uses.get(&to_fingerprint(sha256)).or(by_name);
             // Ignore a recorded use from before this token was created. It belongs to an older token with the same name or hash.

@@ -147,10 +147,10 @@ fn write_metric(out: &mut String, name: Option<&str>, labels: &flamelake_model::
     write!(out, r#""metric":{}"#, labels_to_json(name, labels))
 }
 
-/// Encodes the name and labels as one JSON object with sorted keys.
-pub fn labels_to_json(name: Option<&str>, labels: &flamelake_model::Labels) -> String {
+/// Encodes the metric name and labels as one JSON object with sorted keys.
+pub fn labels_to_json(metric_name: Option<&str>, labels: &flamelake_model::Labels) -> String {
     let mut pairs: Vec<(&str, &str)> = labels.iter().map(|label| (&*label.name, &*label.value)).collect();
-    pairs.extend(name.map(|name| (label_name::NAME, name)));
+    pairs.extend(metric_name.map(|name| (label_name::NAME, name)));
     pairs.sort_unstable();
     let texts: Vec<String> = pairs
         .into_iter()

@@ -189,7 +189,7 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     // Once recovered, the member is removed.
     let dead = handle.snapshot().get(&MemberId::parse("b").unwrap()).unwrap().member.clone();
     let removed = async {
-        while !handle.try_remove_after_log_recovery(&dead).await.unwrap() {
+        while handle.try_remove_after_log_recovery(&dead).await.unwrap() == MemberRemovalOutcome::Skipped {
             tokio::task::yield_now().await;
         }
     };
@@ -295,8 +295,8 @@ async fn members_without_log_are_removed_when_gone_and_those_with_one_are_told()
         .unwrap();
     let lost = handle.members_due_for_recovery_or_removal();
     assert_eq!(lost.iter().map(|member| member.id.as_str()).collect::<Vec<_>>(), ["logged"]);
-    assert!(handle.try_remove_after_log_recovery(&lost[0]).await.unwrap());
-    assert!(!handle.try_remove_after_log_recovery(&lost[0]).await.unwrap());
+    assert_eq!(handle.try_remove_after_log_recovery(&lost[0]).await.unwrap(), MemberRemovalOutcome::Removed);
+    assert_eq!(handle.try_remove_after_log_recovery(&lost[0]).await.unwrap(), MemberRemovalOutcome::Skipped);
 }
 
 #[tokio::test]
@@ -306,7 +306,7 @@ async fn one_that_came_back_is_not_removed() {
     first.pause_for_restart().await.unwrap();
     let dead = cluster.until(|snapshot| snapshot.members().len() == 1).await.members()[0].member.clone();
     let _again = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
-    assert!(!cluster.ring.handle().try_remove_after_log_recovery(&dead).await.unwrap());
+    assert_eq!(cluster.ring.handle().try_remove_after_log_recovery(&dead).await.unwrap(), MemberRemovalOutcome::Skipped);
 }
 
 #[tokio::test]

@@ -50,9 +50,9 @@ impl<'a> BlockRewrite<'a> {
     /// Rewrites the block with only the listed profiles. Returns `None` if the block has none of them.
     pub fn rewrite_with_only_profiles(
         self,
-        profiles: &'a ProfileIdsBySeries,
+        profiles_to_keep: &'a ProfileIdsBySeries,
     ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, MergeError>> {
-        Box::pin(async move { Ok(self.write(KeptRows::Listed(profiles)).await?.0) })
+        Box::pin(async move { Ok(self.write(KeptRows::Listed(profiles_to_keep)).await?.0) })
     }
 
     /// Uploads a new block with the rows that do not match the delete. If all rows match, records in the delete's folder that the block was

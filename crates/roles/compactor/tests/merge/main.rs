@@ -12,6 +12,7 @@ mod world;
 use std::time::Duration;
 
 use flamelake_compactor::BlocksToMerge;
+use flamelake_compactor::MergeOutcome;
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
@@ -49,12 +50,13 @@ async fn any_merges_give_the_same_answers() {
             let count = rng.random_range(2..=live.len());
             let blocks: Vec<_> = live.iter().take(count).copied().collect();
             let level = blocks.iter().map(|block| state.blocks[block].level).max().unwrap() + 1;
-            assert!(
+            assert_eq!(
                 world
                     .compactor
                     .try_merge_into_one_block(&world.tenant, &state, &BlocksToMerge { level, blocks })
                     .await
-                    .unwrap()
+                    .unwrap(),
+                MergeOutcome::Committed
             );
             assert_eq!(world.state().await.covered, state.covered);
             check(&world.answers().await, &before, "after a merge");
@@ -87,12 +89,13 @@ async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() 
     }
     let before = world.answers().await;
     let state = world.state().await;
-    assert!(
+    assert_eq!(
         world
             .compactor
             .try_merge_into_one_block(&world.tenant, &state, &BlocksToMerge { level: 1, blocks })
             .await
-            .unwrap()
+            .unwrap(),
+        MergeOutcome::Committed
     );
     let state = world.state().await;
     assert_eq!(Vec::from_iter(state.blocks.values().map(|block| block.partitions.len())), [1]);
@@ -203,8 +206,8 @@ async fn a_lost_race_deletes_nothing() {
     let old = world.state().await;
     let ids: Vec<_> = old.blocks.keys().copied().collect();
     let job = |blocks: &[flamelake_catalog::Ulid]| BlocksToMerge { level: 1, blocks: blocks.to_vec() };
-    assert!(world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[..2])).await.unwrap());
-    assert!(!world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[1..])).await.unwrap());
+    assert_eq!(world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[..2])).await.unwrap(), MergeOutcome::Committed);
+    assert_eq!(world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[1..])).await.unwrap(), MergeOutcome::Conflict);
     check(&world.answers().await, &before, "after a merge");
     assert_eq!(world.state().await.blocks.len(), 2);
 }

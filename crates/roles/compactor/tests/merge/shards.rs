@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
+use flamelake_compactor::MergeOutcome;
 use flamelake_compactor::{
     BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask, OwnsAllTenants,
     TenantOwnership,
@@ -197,7 +198,7 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
     world.upgrade().await;
     let state = world.state().await;
     let before = world.answers().await;
-    assert!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
+    assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap(), MergeOutcome::Committed);
     for when in ["beside their source", "alone"] {
         world.lose_catalog().await;
         let repaired = world.state().await;
@@ -219,11 +220,11 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
         let old = world.state().await;
         let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
         if splits_before {
-            assert!(world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap(), MergeOutcome::Committed);
         }
         world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
         if splits_after {
-            assert!(!world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap());
+            assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap(), MergeOutcome::Conflict);
         }
         world.lose_catalog().await;
         world.advance(LONG);
@@ -240,7 +241,7 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
 async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     let world = world_with_blocks(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
-    assert!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
+    assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap(), MergeOutcome::Committed);
     let first = Shard::new(1, 0).unwrap();
     let second = Shard::new(1, 1).unwrap();
     let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::for_service(name))).collect();

@@ -12,6 +12,7 @@ use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit};
+use flamelake_compactor::MergeOutcome;
 use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants, TenantOwnership};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::{
@@ -320,7 +321,7 @@ impl World {
         let state = self.state().await;
         let level = state.blocks.values().map(|block| block.level).max().unwrap() + 1;
         let job = BlocksToMerge { level, blocks: state.blocks.keys().copied().collect() };
-        assert!(self.compactor.try_merge_into_one_block(&self.tenant, &state, &job).await.unwrap());
+        assert_eq!(self.compactor.try_merge_into_one_block(&self.tenant, &state, &job).await.unwrap(), MergeOutcome::Committed);
         assert_eq!(self.state().await.blocks.len(), 1);
     }
 

@@ -74,8 +74,8 @@ impl TenantOwnership for OwnedTenants {
         self.members
             .as_ref()?
             .local_compactor_index_and_count()
-            .filter(|(_, count)| *count > 1)
-            .map(|(index, count)| CompactorIndexAndCount { index, count })
+            .filter(|position| position.count > 1)
+            .map(|position| CompactorIndexAndCount { index: position.index, count: position.count })
     }
 
     fn is_ready(&self) -> bool {

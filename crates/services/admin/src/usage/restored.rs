@@ -32,11 +32,11 @@ impl RestoredProfilesRecorder {
     }
 
     /// Records the profiles of a block that is about to be restored. Call it before the block is committed. The block's files are read from
-    /// the tenant `source_tenant` in `bucket`, and `target_catalog` is the catalog that will receive it.
+    /// the tenant `source_tenant` in `source_bucket`, and `target_catalog` is the catalog that will receive it.
     #[boxed]
     pub async fn record_block_before_restore(
         &mut self,
-        bucket: &Bucket,
+        source_bucket: &Bucket,
         source_tenant: &TenantId,
         block: &BlockMeta,
         target_catalog: &CatalogState,
@@ -54,7 +54,7 @@ impl RestoredProfilesRecorder {
                     format_error_chain(&error)
                 ))
             };
-            let mut gained = read_ids(bucket, source_tenant, block, times).await.map_err(failed)?;
+            let mut gained = read_ids(source_bucket, source_tenant, block, times).await.map_err(failed)?;
             gained.retain(|_, ids| !ids.is_empty());
             if gained.is_empty() {
                 continue;
