@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_catalog::CleanupOnset;
 use flamelake_catalog::{
     CatalogCommitOutcome, CatalogError, CatalogState, CleanupReason, Commit, GracePeriodProgress, RemovalReason,
 };
@@ -90,8 +91,9 @@ impl Compactor {
         // unexpected.
         let is_sudden =
             |overdue| retention < SHORTEST_PLAUSIBLE_RETENTION_PERIOD || overdue > 2 * self.config.cleanup_interval;
+        let onset = |overdue| if is_sudden(overdue) { CleanupOnset::Sudden } else { CleanupOnset::Normal };
         let expired =
-            |meta: &BlockMeta| Some((meta.ulid, is_sudden(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
+            |meta: &BlockMeta| Some((meta.ulid, onset(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
         let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == CleanupReason::Expired);
         let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();

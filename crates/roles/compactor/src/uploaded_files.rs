@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_catalog::CleanupOnset;
 use flamelake_catalog::{CatalogError, CleanupReason, Ulid};
 use flamelake_model::TenantId;
 use tracing::info;
@@ -39,7 +40,7 @@ impl Compactor {
             .advance_grace_periods_before_cleanup(
                 tenant,
                 condition,
-                expired.keys().map(|id| (*id, false)).collect(),
+                expired.keys().map(|id| (*id, CleanupOnset::Normal)).collect(),
                 grace,
             )
             .await?;

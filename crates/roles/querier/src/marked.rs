@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::IngesterQuery;
+use flamelake_catalog::IngestersToQuery;
 use flamelake_catalog::CatalogState;
 
 /// The ingesters that may hold rows of a tenant that are not in blocks yet, according to the tenant's catalog. Before an ingester accepts
@@ -21,8 +22,10 @@ pub(crate) enum MarkedIngesters {
 
 impl MarkedIngesters {
     pub(crate) fn from_catalog(state: &CatalogState) -> Self {
-        let owned = |names: BTreeSet<&str>| Self::Known(names.into_iter().map(str::to_owned).collect());
-        state.ingesters_with_unflushed_rows().map_or(Self::Unknown, owned)
+        match state.ingesters_with_unflushed_rows() {
+            IngestersToQuery::All => Self::Unknown,
+            IngestersToQuery::Only(names) => Self::Known(names.into_iter().map(str::to_owned).collect()),
+        }
     }
 
     /// Returns a function that takes an ingester's name and says whether the query must be sent to it.

@@ -70,13 +70,13 @@ impl DataLocation {
         };
         for _ in 0..ATTEMPTS_MAX {
             let before = self.list_deletes(tenant).await?;
-            let (state, kept) = self.catalog.preview_repaired_state(tenant).await?;
+            let preview = self.catalog.preview_repaired_state(tenant).await?;
             let deletes = self.list_deletes(tenant).await?;
             if count_steps(&before) == count_steps(&deletes) {
-                for (block, reason) in kept {
+                for (block, reason) in preview.kept_outside_catalog {
                     report.note(format!("{tenant}: block {block} is not in the catalog, and is skipped: {reason}"));
                 }
-                return Ok((state.into_backup_copy(), deletes));
+                return Ok((preview.state.into_backup_copy(), deletes));
             }
         }
         bail!("cannot read a consistent state of the tenant, because its delete requests keep changing: try again")

@@ -93,7 +93,7 @@ impl Manifest {
         let key = &entry.key;
         let bytes = bucket.get(key).await?;
         ensure!(
-            has_valid_json_checksum(&bytes) == Some(true),
+            has_valid_json_checksum(&bytes),
             DamagedObject(format!("{key}: the checksum differs from the recorded value"))
         );
         let known = serde_json::from_slice::<Self>(&bytes).ok().filter(|manifest| manifest.format == FORMAT);

@@ -46,7 +46,7 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
         read => read.map_err(to_status)?,
     };
     match serde_json::from_slice::<Change>(&bytes) {
-        _ if has_valid_json_checksum(&bytes) != Some(true) => Err(damaged("is damaged")),
+        _ if !has_valid_json_checksum(&bytes) => Err(damaged("is damaged")),
         Ok(change) if (change.format, change.version) == (FORMAT, version) => Ok(change),
         _ => Err(damaged("has a format that this release does not support")),
     }

@@ -67,9 +67,10 @@ pub struct WriteAheadLogRange {
 }
 
 impl WriteAheadLogRange {
-    /// Creates a range with all rows of the segments `after_segment < seq <= last_segment`, regardless of their timestamps.
-    pub fn new(log_name: impl Into<String>, after_segment: u64, last_segment: u64) -> Self {
-        Self { log: log_name.into(), from: after_segment, to: last_segment, period: TimePeriod::UNBOUNDED }
+    /// Creates a range with all rows of the segments `start_segment_exclusive < seq <= end_segment_inclusive`, regardless of their
+    /// timestamps.
+    pub fn new(log_name: impl Into<String>, start_segment_exclusive: u64, end_segment_inclusive: u64) -> Self {
+        Self { log: log_name.into(), from: start_segment_exclusive, to: end_segment_inclusive, period: TimePeriod::UNBOUNDED }
     }
 
     /// Whether the two ranges have rows in common.

@@ -219,8 +219,18 @@ pub fn add_checksum_to_json(json: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Verifies the checksum at the start of a JSON object. Returns `None` if the object does not start with a checksum.
-pub fn has_valid_json_checksum(bytes: &[u8]) -> Option<bool> {
+/// Whether a JSON object starts with a checksum that matches the rest of it.
+pub fn has_valid_json_checksum(bytes: &[u8]) -> bool {
+    compare_json_checksum(bytes) == Some(true)
+}
+
+/// Whether a JSON object starts with a checksum that does not match the rest of it. Returns false for an object without a checksum.
+pub fn has_wrong_json_checksum(bytes: &[u8]) -> bool {
+    compare_json_checksum(bytes) == Some(false)
+}
+
+/// Returns whether the checksum at the start of a JSON object matches, or `None` if the object does not start with a checksum.
+fn compare_json_checksum(bytes: &[u8]) -> Option<bool> {
     let digits = bytes.strip_prefix(PREFIX.as_bytes())?.get(..10)?;
     let rest = &bytes[PREFIX.len() + 10..];
     Some(digits == format!("{:08x}\",", crc32c::crc32c(rest)).as_bytes())
@@ -281,7 +291,7 @@ impl BlockMeta {
         struct Version {
             version: u32,
         }
-        if has_valid_json_checksum(bytes) != Some(true) {
+        if !has_valid_json_checksum(bytes) {
             return Err(MetaError::Checksum);
         }
         let Version { version } = serde_json::from_slice(bytes)?;

@@ -15,6 +15,9 @@ pub struct PartitionRows {
     pub series: Vec<RowsOfOneSeries>,
 }
 
+/// One flag per stack, indexed by stack id. A flag is true if any sample of the partition refers to that stack.
+pub type StackUsageMask = Vec<bool>;
+
 /// A partition whose series are produced while it is being written, so that only one series is in memory at a time.
 pub struct PartitionStream<'a> {
     /// Value of the label `service_name`.
@@ -22,7 +25,7 @@ pub struct PartitionStream<'a> {
     /// The symbols that the samples' stack ids refer to. Unused symbols are not written.
     pub symbols: Arc<dyn SymbolSource>,
     /// For each stack, whether any sample refers to it. Has one entry per stack, and at least one entry.
-    pub used_stacks: Vec<bool>,
+    pub used_stacks: StackUsageMask,
     /// Total number of samples in all series, or a slight overestimate. It determines the size of buffers and row
     /// groups.
     pub samples: u64,
@@ -48,7 +51,7 @@ impl From<PartitionRows> for PartitionStream<'_> {
 }
 
 /// Returns the initial value of [`PartitionStream::used_stacks`], which is `false` for every stack.
-pub fn initial_used_flags_per_stack(symbols: &dyn SymbolSource) -> Vec<bool> {
+pub fn initial_used_flags_per_stack(symbols: &dyn SymbolSource) -> StackUsageMask {
     vec![false; (symbols.stack_count() as usize).max(1)]
 }
 

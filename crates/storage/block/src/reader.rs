@@ -35,7 +35,7 @@ use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS,
 use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
 use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
-pub use self::samples_ahead::SampleFetchPlan;
+pub use self::samples_ahead::{PartitionSeries, SampleFetchPlan};
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
 use self::table_reader::TableReader;
 use crate::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, PartitionMeta, RowRange, Ulid};

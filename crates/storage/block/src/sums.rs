@@ -38,9 +38,12 @@ pub enum ProfileTotalsSectionKind {
     Pooled,
 }
 
+/// The length in milliseconds of the time interval that one precomputed sum covers.
+pub type SumIntervalMs = i64;
+
 /// Identifies a section of the table `pushes`. The first field is the kind of rows. The second is the length in milliseconds of the time
 /// interval that each row sums up.
-pub type ProfileTotalsSectionId = (ProfileTotalsSectionKind, i64);
+pub type ProfileTotalsSectionId = (ProfileTotalsSectionKind, SumIntervalMs);
 
 /// All sections of the table `pushes`, in the order in which their rows are stored.
 pub(crate) const SECTIONS: [ProfileTotalsSectionId; 8] = [
@@ -108,6 +111,15 @@ pub struct ProfileTotalsReadPlan {
     pub gaps: Vec<(i64, i64)>,
 }
 
+/// The two plans that together read all profile totals that a query needs from one partition.
+#[derive(Debug)]
+pub struct PartitionTotalsPlans {
+    /// Reads the totals that were added up over groups of processes (pools). `None` if the query cannot use them.
+    pub pools: Option<ProfileTotalsReadPlan>,
+    /// Reads each series that `pools` does not cover.
+    pub other_series: ProfileTotalsReadPlan,
+}
+
 impl ProfileTotalsReadPlan {
     /// Creates a plan that uses no precomputed totals, and reads the individual profiles of the whole time range.
     pub fn without_precomputed_sums() -> Self {
@@ -163,15 +175,13 @@ impl BucketedTimeRange {
         gaps
     }
 
-    /// Plans which precomputed profile totals to read from a partition, and returns two plans.
-    ///
-    /// The first plan reads totals that were added up over groups of processes (pools). It is `None` if the query cannot use them. The
-    /// second plan reads each series that the first plan does not cover.
+    /// Plans which precomputed profile totals to read from a partition. If `may_sum_across_processes` is true, the plans may use totals
+    /// that were added up over groups of processes (pools).
     pub fn plan_profile_totals_reads(
         self,
         partition: &PartitionMeta,
-        may_use_pooled_totals: bool,
-    ) -> (Option<ProfileTotalsReadPlan>, ProfileTotalsReadPlan) {
+        may_sum_across_processes: bool,
+    ) -> PartitionTotalsPlans {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
@@ -190,7 +200,7 @@ impl BucketedTimeRange {
         };
         let (first_ms, last_ms) = time_range_ms(partition);
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
-        let pools = (may_use_pooled_totals && is_long).then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
+        let pools = (may_sum_across_processes && is_long).then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
         let others = match pools {
             Some(_) if stored().all(|section| section.0 != ProfileTotalsSectionKind::Unpooled) => {
                 Some(ProfileTotalsReadPlan::default())
@@ -198,7 +208,8 @@ impl BucketedTimeRange {
             Some(_) => plan(&[ProfileTotalsSectionKind::Unpooled]),
             None => plan(&[ProfileTotalsSectionKind::Unpooled, ProfileTotalsSectionKind::Pooled]),
         };
-        (pools, others.unwrap_or_else(ProfileTotalsReadPlan::without_precomputed_sums))
+        let other_series = others.unwrap_or_else(ProfileTotalsReadPlan::without_precomputed_sums);
+        PartitionTotalsPlans { pools, other_series }
     }
 }
 
@@ -212,8 +223,9 @@ impl PrecomputedSumsKind {
                 (Vec::new(), step_ms == 0 || !cells.gaps(partition, step_ms).is_empty())
             }
             Self::Pushes(cells) | Self::Pools(cells) => {
-                let (pools, others) = cells.plan_profile_totals_reads(partition, matches!(self, Self::Pools(_)));
-                let plans = || pools.iter().chain([&others]);
+                let PartitionTotalsPlans { pools, other_series } =
+                    cells.plan_profile_totals_reads(partition, matches!(self, Self::Pools(_)));
+                let plans = || pools.iter().chain([&other_series]);
                 let sections = pools.iter().map(|_| SECTIONS[0]).chain(plans().flat_map(|plan| plan.sections.clone()));
                 (sections.collect(), plans().any(|plan| !plan.gaps.is_empty()))
             }

@@ -32,6 +32,7 @@ use self::service_rollups::ServiceRollups;
 pub use self::spool::UPLOAD_PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
+use crate::partition::StackUsageMask;
 use crate::meta::{
     BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION,
     PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
@@ -155,6 +156,15 @@ impl std::fmt::Debug for BlockWriter {
     }
 }
 
+/// One part of the multipart upload of a block's file.
+#[derive(Debug)]
+pub struct UploadPart {
+    /// Name of the file in the block's folder.
+    pub file_name: String,
+    /// The next [`UPLOAD_PART_BYTES`] bytes of the file.
+    pub bytes: Bytes,
+}
+
 /// A partition whose symbols have been written, and to which series can be added.
 pub struct OpenPartition {
     rows: SeriesWriter,
@@ -245,7 +255,7 @@ impl BlockWriter {
         &mut self,
         service_name: String,
         symbols: &dyn SymbolSource,
-        used_stacks: Vec<bool>,
+        used_stacks: StackUsageMask,
         sample_count: u64,
     ) -> Result<OpenPartition, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
@@ -374,12 +384,11 @@ impl BlockWriter {
         self.partitions.is_empty()
     }
 
-    /// Takes the parts of files that are ready for a multipart upload. Each item is a file name and the next
-    /// [`UPLOAD_PART_BYTES`] bytes of that file.
-    pub fn take_upload_parts(&mut self) -> Vec<(String, Bytes)> {
+    /// Takes the parts of files that are ready for a multipart upload. The parts of each file are in order.
+    pub fn take_upload_parts(&mut self) -> Vec<UploadPart> {
         let of_table = |writer: &mut TableWriter| {
             let name = writer.table().file_name();
-            writer.take_parts().into_iter().map(move |part| (name.clone(), part))
+            writer.take_parts().into_iter().map(move |bytes| UploadPart { file_name: name.clone(), bytes })
         };
         self.tables.iter_mut().flat_map(of_table).collect()
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::{
-    BLOCK_VERSION_MAX, BLOCK_VERSION_WITH_SHARDS, BlockMeta, Ulid, add_checksum_to_json, has_valid_json_checksum,
+    BLOCK_VERSION_MAX, BLOCK_VERSION_WITH_SHARDS, BlockMeta, Ulid, add_checksum_to_json, has_wrong_json_checksum,
 };
 use serde::{Deserialize, Serialize};
 
@@ -153,7 +153,7 @@ impl Seal {
 /// Checks the checksum and the format version, so that damaged or newer objects are rejected before their fields are parsed.
 pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
     // Objects from early releases have no checksum.
-    if has_valid_json_checksum(bytes) == Some(false) {
+    if has_wrong_json_checksum(bytes) {
         return Err(
             "the catalog object is truncated or was modified: its checksum differs from the recorded value".to_owned()
         );
@@ -169,7 +169,7 @@ pub(crate) fn check_format(bytes: &[u8]) -> Result<(), String> {
 
 /// Whether the object is intact and has a newer format. Such an object is not damaged, and must not trigger a repair.
 pub(crate) fn is_newer(bytes: &[u8]) -> bool {
-    has_valid_json_checksum(bytes) != Some(false) && format_of(bytes).is_ok_and(|format| format > CATALOG_FORMAT_MAX)
+    !has_wrong_json_checksum(bytes) && format_of(bytes).is_ok_and(|format| format > CATALOG_FORMAT_MAX)
 }
 
 fn format_of(bytes: &[u8]) -> Result<u32, String> {

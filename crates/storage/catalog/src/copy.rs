@@ -39,14 +39,23 @@ pub enum BackupMismatch {
     LostRows,
 }
 
+/// The name of an ingester's write-ahead log: `<ingester>/<epoch>`.
+pub type WriteAheadLogName = str;
+
+/// The result that a repair of a tenant's catalog would have.
+#[derive(Debug)]
+pub struct RepairPreview {
+    /// The catalog state that a server would use after repairing any damage.
+    pub state: CatalogState,
+    /// The blocks that the server would neither add to the catalog nor delete, each with the reason.
+    pub kept_outside_catalog: BTreeMap<Ulid, ReasonToKeepUnlistedBlock>,
+}
+
 impl CatalogStore {
     /// Returns the catalog state that a server would use after repairing any damage. Also returns the blocks that the server would neither
     /// list nor delete, so that an operator can inspect them. Nothing is written to the bucket.
     #[boxed]
-    pub async fn preview_repaired_state(
-        &self,
-        tenant: &TenantId,
-    ) -> Result<(CatalogState, BTreeMap<Ulid, ReasonToKeepUnlistedBlock>), CatalogError> {
+    pub async fn preview_repaired_state(&self, tenant: &TenantId) -> Result<RepairPreview, CatalogError> {
         for _ in 0..ATTEMPTS_MAX {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
@@ -55,9 +64,9 @@ impl CatalogStore {
             // lost ones.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 self.apply_audit(&mut state, &audit, &damage, &CatalogState::default());
-                return Ok((state, audit.kept));
+                return Ok(RepairPreview { state, kept_outside_catalog: audit.kept });
             } else if damage.is_empty() {
-                return Ok((state, BTreeMap::new()));
+                return Ok(RepairPreview { state, kept_outside_catalog: BTreeMap::new() });
             }
         }
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
@@ -79,7 +88,7 @@ impl CatalogStore {
         tenant: &TenantId,
         state: &CatalogState,
         backup_state: &CatalogState,
-        log_has_tenant_rows: &(dyn Fn(&str) -> bool + Sync),
+        log_has_tenant_rows: &(dyn Fn(&WriteAheadLogName) -> bool + Sync),
     ) -> Result<Option<BackupMismatch>, CatalogError> {
         let found = state.mismatch_with_backup_state(backup_state, log_has_tenant_rows);
         if found == Some(BackupMismatch::Unrelated) && self.may_have_dropped_logs(tenant, state, backup_state).await? {
@@ -160,7 +169,7 @@ impl CatalogState {
     pub fn mismatch_with_backup_state(
         &self,
         backup_state: &Self,
-        log_has_tenant_rows: &dyn Fn(&str) -> bool,
+        log_has_tenant_rows: &dyn Fn(&WriteAheadLogName) -> bool,
     ) -> Option<BackupMismatch> {
         let is_known = |log: &String| self.covered.contains_key(log) || log_has_tenant_rows(log);
         let is_missing = |meta: &Arc<BlockMeta>| {

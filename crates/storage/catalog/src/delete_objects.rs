@@ -104,17 +104,17 @@ impl LogPositionsAtDeleteStart {
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
     /// a block without log ranges.
-    pub fn has_any_rows_before_cutoff(&self, ranges: &[WriteAheadLogRange]) -> bool {
+    pub fn has_any_rows_before_cutoff(&self, block_log_ranges: &[WriteAheadLogRange]) -> bool {
         // Compare with the start of each range. A block from an older release can have rows from both before and after the delete request
         // began. Such a block must match too, because its earlier rows must be deleted.
         let starts_before =
             |range: &WriteAheadLogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
-        ranges.is_empty() || ranges.iter().any(starts_before)
+        block_log_ranges.is_empty() || block_log_ranges.iter().any(starts_before)
     }
 
     /// Whether a block with these ranges of write-ahead logs contains only rows that were pushed before the delete began.
-    pub fn were_all_rows_pushed_earlier(&self, ranges: &[WriteAheadLogRange]) -> bool {
-        ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
+    pub fn were_all_rows_pushed_earlier(&self, block_log_ranges: &[WriteAheadLogRange]) -> bool {
+        block_log_ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
     /// Whether the delete request must remove its matching rows from this block.
@@ -147,14 +147,14 @@ pub struct BlockEmptiedByDelete {
 }
 
 impl BlockEmptiedByDelete {
-    /// Creates the record for a block whose rewrite under the id `rewritten_block_id` left no rows.
-    pub fn new(block: &BlockMeta, rewritten_block_id: Ulid) -> Self {
+    /// Creates the record for a block whose rewrite left no rows. `unused_replacement_id` is the id that the rewritten copy would have had.
+    pub fn new(block: &BlockMeta, unused_replacement_id: Ulid) -> Self {
         // If one flush wrote several blocks, they all have the same log ranges. Recording the ranges for one block would make the rows of
         // the others look deleted too. So record them only for the last block of a flush.
         let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
         let format = if is_plain { DELETE_FORMAT_VERSION } else { block.version };
-        Self { format, block: block.ulid, result: rewritten_block_id, log_ranges, shard: block.shard }
+        Self { format, block: block.ulid, result: unused_replacement_id, log_ranges, shard: block.shard }
     }
 
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
@@ -175,14 +175,14 @@ pub struct DeleteUndoRecord {
 
 impl DeleteUndoRecord {
     /// Creates a record in the current format. Both times are in Unix milliseconds.
-    pub fn new(restored_at_ms: i64, snapshot_at_ms: i64) -> Self {
-        Self { format: DELETE_FORMAT_VERSION, at_ms: restored_at_ms, snapshot_at_ms }
+    pub fn new(undone_at_ms: i64, restored_snapshot_at_ms: i64) -> Self {
+        Self { format: DELETE_FORMAT_VERSION, at_ms: undone_at_ms, snapshot_at_ms: restored_snapshot_at_ms }
     }
 }
 
-/// Returns the stored form of an object, which begins with its checksum.
-pub fn encode_delete_record(object: &impl Serialize) -> Vec<u8> {
-    add_checksum_to_json(&serde_json::to_vec(object).expect("strings and numbers only"))
+/// Returns the stored form of a record of a delete request, which begins with its checksum.
+pub fn encode_delete_record(record: &impl Serialize) -> Vec<u8> {
+    add_checksum_to_json(&serde_json::to_vec(record).expect("strings and numbers only"))
 }
 
 /// Verifies and decodes a stored object. It never panics, whatever the input.
@@ -191,7 +191,7 @@ pub fn decode_delete_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Stri
     struct Format {
         format: u32,
     }
-    if has_valid_json_checksum(bytes) != Some(true) {
+    if !has_valid_json_checksum(bytes) {
         return Err(
             "the record of a delete request is truncated or was modified: its checksum differs from the recorded value"
                 .to_owned(),

@@ -45,6 +45,15 @@ impl CleanupReason {
     }
 }
 
+/// How a block became due for cleanup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CleanupOnset {
+    /// The block became due in the normal way, for example by ageing.
+    Normal,
+    /// The block became due suddenly, for example because the retention period was lowered.
+    Sudden,
+}
+
 /// How much of a block's grace period has passed. The grace period is the safety delay before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GracePeriodProgress {
@@ -85,16 +94,15 @@ struct StoredWaits {
 
 impl CatalogStore {
     /// Records which blocks are due for cleanup for `reason` now, and returns how long each of them has been due. Pass their ids as the
-    /// keys of `became_due_suddenly_by_block`. The grace period of every other block is reset.
+    /// keys of `due_blocks`. The grace period of every other block is reset.
     ///
-    /// A value in that map is true if the block became due suddenly instead of by ageing, for example because the retention was
-    /// lowered. It is stored as [`GracePeriodProgress::is_sudden`] when the block's grace period begins.
+    /// A block's [`CleanupOnset`] is stored as [`GracePeriodProgress::is_sudden`] when its grace period begins.
     #[boxed]
     pub async fn advance_grace_periods_before_cleanup(
         &self,
         tenant: &TenantId,
         reason: CleanupReason,
-        became_due_suddenly_by_block: BTreeMap<Ulid, bool>,
+        due_blocks: BTreeMap<Ulid, CleanupOnset>,
         grace_period: Duration,
     ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
         let key = reason.key(tenant);
@@ -104,7 +112,7 @@ impl CatalogStore {
             None => self.read_countdown(&key).await?,
         };
         let now = self.inner.clock.monotonic();
-        countdown.advance(became_due_suddenly_by_block, now);
+        countdown.advance(due_blocks, now);
         if countdown.is_save_due(now, grace_period) {
             match self.save_countdown(&key, &countdown.blocks).await {
                 Ok(()) => countdown.saved_at = Some(now),
@@ -185,14 +193,14 @@ impl CatalogStore {
 }
 
 impl GraceTimer {
-    fn advance(&mut self, seen: BTreeMap<Ulid, bool>, now: Duration) {
+    fn advance(&mut self, seen: BTreeMap<Ulid, CleanupOnset>, now: Duration) {
         if !self.blocks.keys().eq(seen.keys()) {
             self.saved_at = None;
         }
         let passed_ms = u64::try_from(now.saturating_sub(self.seen_at).as_millis()).unwrap_or(0);
-        let wait = |(block, is_sudden)| match self.blocks.get(&block) {
+        let wait = |(block, onset): (Ulid, CleanupOnset)| match self.blocks.get(&block) {
             Some(wait) => (block, GracePeriodProgress { waited_ms: wait.waited_ms.saturating_add(passed_ms), ..*wait }),
-            None => (block, GracePeriodProgress { waited_ms: 0, is_sudden }),
+            None => (block, GracePeriodProgress { waited_ms: 0, is_sudden: onset == CleanupOnset::Sudden }),
         };
         self.blocks = seen.into_iter().map(wait).collect();
         self.seen_at = now;

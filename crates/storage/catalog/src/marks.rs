@@ -47,11 +47,11 @@ impl UnflushedRowsMarker {
 
     /// Parses a key from the catalog's map of log positions. Returns `None` if the key is the name of a real write-ahead log instead of an
     /// [`UnflushedRowsMarker`].
-    pub fn from_key(key: &str) -> Option<Self> {
-        let (log, id) = key.strip_prefix(PREFIX)?.rsplit_once('/')?;
+    pub fn from_key(watermark_key: &str) -> Option<Self> {
+        let (log, id) = watermark_key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
         // Accept the key only if it is spelled exactly as `key()` writes it. Parsing alone would also accept an id in lower case.
-        (mark.key() == key).then_some(mark)
+        (mark.key() == watermark_key).then_some(mark)
     }
 }
 
@@ -72,11 +72,20 @@ impl Commit {
     }
 }
 
+/// The ingesters that may hold rows of a tenant that are not in blocks yet.
+#[derive(Debug, PartialEq, Eq)]
+pub enum IngestersToQuery<'a> {
+    /// Any ingester may hold such rows, because a catalog repair has lost the information which ones do.
+    All,
+    /// The names of the ingesters that the catalog lists as possibly holding such rows.
+    Only(BTreeSet<&'a str>),
+}
+
 impl CatalogState {
-    /// Returns the ingesters whose write-ahead logs may hold rows of this tenant that are not in blocks yet. Returns `None` if any ingester
-    /// may hold such rows, because a catalog repair has lost this information.
-    pub fn ingesters_with_unflushed_rows(&self) -> Option<BTreeSet<&str>> {
-        self.marks.iter().map(UnflushedRowsMarker::ingester).collect()
+    /// Returns the ingesters whose write-ahead logs may hold rows of this tenant that are not in blocks yet.
+    pub fn ingesters_with_unflushed_rows(&self) -> IngestersToQuery<'_> {
+        let names: Option<BTreeSet<&str>> = self.marks.iter().map(UnflushedRowsMarker::ingester).collect();
+        names.map_or(IngestersToQuery::All, IngestersToQuery::Only)
     }
 }
 

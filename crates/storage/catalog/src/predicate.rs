@@ -21,6 +21,20 @@ pub struct DeletePredicate {
     pub range: TimeRange,
 }
 
+/// Whether a series matches the selector and the profile type of a delete request.
+#[derive(Debug, PartialEq, Eq)]
+pub enum DeleteMatch<'a> {
+    /// The series matches.
+    Yes,
+    /// The series does not match.
+    No,
+    /// The result depends on labels that the series may have lost when its profiles were replaced by hourly sums.
+    Unknown {
+        /// The names of those labels. Never empty.
+        lost_labels: Vec<&'a str>,
+    },
+}
+
 impl DeletePredicate {
     /// Parses and validates the selector, profile type and time range of a delete request. Both ends of the range are inclusive.
     pub fn parse(
@@ -45,7 +59,7 @@ impl DeletePredicate {
     /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
     /// match.
     pub fn time_range_to_delete(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
-        let range = self.labels_missing_to_decide_match(block, labels)?.is_empty().then_some(self.range)?;
+        let range = (self.labels_missing_to_decide_match(block, labels) == DeleteMatch::Yes).then_some(self.range)?;
         if hourly::is_series_of_hourly_sums(labels) { self.whole_hours() } else { Some(range) }
     }
 
@@ -57,12 +71,8 @@ impl DeletePredicate {
         TimeRange::new(TimestampMs(start), TimestampMs(end)).ok()
     }
 
-    /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums. Returns:
-    ///
-    /// - `None` if the series does not match the selector or the profile type.
-    /// - An empty list if the series matches.
-    /// - Otherwise, the labels that the selector tests but that the series may have lost. Whether it matches is then unknown.
-    pub fn labels_missing_to_decide_match(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
+    /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums.
+    pub fn labels_missing_to_decide_match(&self, block: &BlockMeta, labels: &Labels) -> DeleteMatch<'_> {
         // A profile without samples is stored with a special label that marks it as empty. Restore its normal labels, including the profile
         // type, so that the delete matches such profiles too.
         let labels = empty_profile::restore_profile_type_label(labels);
@@ -71,11 +81,14 @@ impl DeletePredicate {
             match labels.get(matcher.name()) {
                 None if block.may_have_dropped_matcher_label(matcher) => lost.push(matcher.name()),
                 value if matcher.matches_value(value.unwrap_or_default()) => {}
-                _ => return None,
+                _ => return DeleteMatch::No,
             }
         }
         let is_type = |wanted: &str| labels.get(label_name::PROFILE_TYPE) == Some(wanted);
-        self.profile_type.as_deref().is_none_or(is_type).then_some(lost)
+        if !self.profile_type.as_deref().is_none_or(is_type) {
+            return DeleteMatch::No;
+        }
+        if lost.is_empty() { DeleteMatch::Yes } else { DeleteMatch::Unknown { lost_labels: lost } }
     }
 
     /// Whether the block may contain rows that this delete matches, judged by the block's catalog entry alone. Only the time range and the

@@ -10,6 +10,7 @@ use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_runtime::boxed;
 use tracing::{info, warn};
 
+use crate::CleanupOnset;
 use crate::audit::{Audit, GarbageReason};
 use crate::commit::Commit;
 use crate::inventory::Inventory;
@@ -202,7 +203,8 @@ impl CatalogStore {
         // a block, count the waiting time before deletion from when this process first saw it.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
-        let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
+        let due = unlisted.chain(postdated).chain(audit.kept.keys().copied());
+        let seen = due.map(|block| (block, CleanupOnset::Normal)).collect();
         self.advance_grace_periods_before_cleanup(tenant, CleanupReason::Unlisted, seen, self.inner.config.orphan_grace)
             .await
     }

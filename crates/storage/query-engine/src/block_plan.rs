@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_block::reader::PartitionSeries;
 use flamelake_block::reader::{
     BlockReader, PartitionDataToRead, READ_AHEAD_BYTES_MAX, ReadAheadGuard, SampleFetchPlan, SampleReadMode,
 };
@@ -150,8 +151,10 @@ impl BlockReadPlan {
             return Ok(SampleFetchPlan::default());
         }
         let selected = select_series(&PartitionSubsetView::new(reader, partition_numbers), &filter).await?;
-        let wanted: Vec<(u16, &[u32])> =
-            selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
+        let wanted: Vec<PartitionSeries<'_>> = selected
+            .iter()
+            .map(|it| PartitionSeries { partition_number: it.part as u16, series_indexes: &it.series })
+            .collect();
         if let Some(PrecomputedSumsKind::Stacks(cells)) = sums {
             return Ok(reader.plan_fetching_sums_per_service(&wanted, cells).await?);
         }

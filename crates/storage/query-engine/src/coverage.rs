@@ -127,11 +127,11 @@ impl<'a> Scan<'a> {
         let mut pools = single.clone();
         let mut plan = ProfileTotalsReadPlan::without_precomputed_sums();
         if let Some(block) = filter.sums.and(source.sums()) {
-            let of_pools;
             let may_pool = matches!(filter.sums, Some(PrecomputedSumsKind::Pools(_)));
-            (of_pools, plan) =
+            let plans =
                 single.cells().plan_profile_totals_reads(&block.meta().partitions[partition.part as usize], may_pool);
-            if let Some(of_pools) = of_pools {
+            plan = plans.other_series;
+            if let Some(of_pools) = plans.pools {
                 pools.add_pools(
                     block
                         .read_precomputed_profile_totals(partition.part as u16, (ProfileTotalsSectionKind::Members, 0))

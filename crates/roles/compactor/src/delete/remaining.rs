@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
+use flamelake_catalog::DeleteMatch;
 use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
 use flamelake_catalog::{CatalogState, DeletePredicate, ServiceNamesInSelector};
 use flamelake_model::rows::ProfileRow;
@@ -92,10 +93,10 @@ impl Compactor {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {
                 let entries = reader.read_partition_series(part).await?;
-                let lost = Vec::from_iter(
+                let matches = Vec::from_iter(
                     entries.iter().map(|entry| predicate.labels_missing_to_decide_match(reader.meta(), &entry.labels)),
                 );
-                let series = Vec::from_iter((0..entries.len() as u32).filter(|at| lost[*at as usize].is_some()));
+                let series = Vec::from_iter((0..entries.len() as u32).filter(|at| matches[*at as usize] != DeleteMatch::No));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
                     for sum in rows.iter().map(|row| hourly::row_to_push_summary(row, true)) {
                         // Skip hourly sums that end before the delete's time range. If the summed profiles had no duration, the end of the
@@ -108,7 +109,9 @@ impl Compactor {
                         kept.hours = Some((first.min(hour), last.max(hour)));
                         kept.profiles += sum.pushes;
                         kept.is_hour_cut |= hour < start || end < hour + HOUR_MS - 1;
-                        kept.lost_labels.extend(lost[at as usize].iter().flatten().map(|name| (*name).to_owned()));
+                        if let DeleteMatch::Unknown { lost_labels } = &matches[at as usize] {
+                            kept.lost_labels.extend(lost_labels.iter().map(|name| (*name).to_owned()));
+                        }
                         kept.services
                             .insert(entries[at as usize].labels.value_or_empty(label_name::SERVICE_NAME).to_owned());
                     }

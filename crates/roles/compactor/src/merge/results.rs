@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
+use flamelake_block::writer::UploadPart;
 use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, TimePeriod, Ulid, WriteAheadLogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
@@ -89,7 +89,7 @@ impl ResultBlocks {
         at: usize,
         rows: PartitionRows,
         used: Option<UsedStacks>,
-    ) -> Result<Vec<(String, Bytes)>, MergeError> {
+    ) -> Result<Vec<UploadPart>, MergeError> {
         self.encode(at, |Part { writer, open, .. }| {
             if let Some(UsedStacks { stacks, samples }) = used {
                 *open = Some(writer.begin_partition(rows.service_name.clone(), &*rows.symbols, stacks, samples)?);
@@ -103,7 +103,7 @@ impl ResultBlocks {
     }
 
     /// Ends a partition (the data of one service) that was written in several steps.
-    pub(super) async fn end_partition(&mut self, at: usize) -> Result<Vec<(String, Bytes)>, MergeError> {
+    pub(super) async fn end_partition(&mut self, at: usize) -> Result<Vec<UploadPart>, MergeError> {
         let Some(open) = self.parts[at].open.take() else { return Ok(Vec::new()) };
         self.encode(at, |part| part.writer.end_partition(open)).await
     }
@@ -112,7 +112,7 @@ impl ResultBlocks {
         &mut self,
         at: usize,
         work: impl FnOnce(&mut Part) -> Result<(), WriteError> + Send + 'static,
-    ) -> Result<Vec<(String, Bytes)>, MergeError> {
+    ) -> Result<Vec<UploadPart>, MergeError> {
         // Encoding is CPU-bound and runs on a blocking thread. That thread must own the writers, so they move there and back.
         let mut parts = std::mem::take(&mut self.parts);
         let write = move || work(&mut parts[at]).map(|()| parts);

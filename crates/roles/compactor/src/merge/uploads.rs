@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
+use flamelake_block::writer::UploadPart;
 use flamelake_block::writer::FinishedBlock;
 use flamelake_model::{ErrorCode, HasErrorCode as _};
 use flamelake_object_storage::{Bucket, ObjectUpload, StorageError};
@@ -25,8 +25,8 @@ impl Uploads {
     }
 
     /// Uploads the finished parts of multipart uploads. The parts of each file must be in order.
-    pub(super) async fn add(&mut self, parts: Vec<(String, Bytes)>) -> Result<(), MergeError> {
-        for (file, part) in parts {
+    pub(super) async fn add(&mut self, parts: Vec<UploadPart>) -> Result<(), MergeError> {
+        for UploadPart { file_name: file, bytes: part } in parts {
             let key = format!("{}{file}", self.folder);
             let failed = |source| MergeError::Upload { key: key.clone(), source };
             if !self.begun.contains_key(&file) {

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, WriteAheadLogRange, add_checksum_to_json};
+use flamelake_catalog::IngestersToQuery;
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Ulid, delete_objects};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::seeded_rng;
@@ -20,7 +21,7 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     catalog.commit(&world.tenant, Commit::for_markers_of_unflushed_rows(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
     world.compactor.clean_up_all_tenants().await;
-    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), Some(["forgotten", "one"].into()));
+    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), IngestersToQuery::Only(["forgotten", "one"].into()));
 }
 
 #[tokio::test]
@@ -31,10 +32,10 @@ async fn lost_marks_count_until_every_ingester_has_answered() {
     world.lose_catalog().await;
     world.ingester.is_dead.store(true, Ordering::Relaxed);
     world.compactor.clean_up_all_tenants().await;
-    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), None);
+    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), IngestersToQuery::All);
     world.ingester.is_dead.store(false, Ordering::Relaxed);
     world.compactor.clean_up_all_tenants().await;
-    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), Some([].into()));
+    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), IngestersToQuery::Only([].into()));
 }
 
 #[tokio::test]

@@ -170,5 +170,5 @@ async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bo
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum
         && document.bytes <= SELF_CHECKED_BYTES_MAX
-        && has_valid_json_checksum(&bucket.get(&document.key).await?) != Some(true))
+        && !has_valid_json_checksum(&bucket.get(&document.key).await?))
 }

@@ -90,7 +90,7 @@ impl Transfer<'_> {
     async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
         let catalog = &self.run.request.storage.catalog;
         let tenant = &self.target.tenant;
-        let (adopted, _) = catalog.preview_repaired_state(tenant).await?;
+        let adopted = catalog.preview_repaired_state(tenant).await?.state;
         let committed = catalog.load(tenant).await?;
         let mut logs = adopted.covered.iter().filter(|(log, _)| log.starts_with(RESTORE_LOG_PREFIX));
         if logs.any(|(log, watermark)| committed.last_flushed_segment(log) < *watermark) {

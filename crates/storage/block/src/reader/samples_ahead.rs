@@ -17,6 +17,15 @@ use super::{BlockReader, ReadError};
 use crate::sums::BucketedTimeRange;
 use crate::table::Table;
 
+/// The series that a query selects in one partition of a block.
+#[derive(Clone, Copy, Debug)]
+pub struct PartitionSeries<'a> {
+    /// Number of the partition in its block.
+    pub partition_number: u16,
+    /// Indexes of the selected series in the partition.
+    pub series_indexes: &'a [u32],
+}
+
 /// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
 #[derive(Debug, Default)]
 pub struct SampleFetchPlan {
@@ -138,7 +147,7 @@ impl BlockReader {
     #[boxed]
     pub async fn plan_sample_fetch(
         &self,
-        series_by_partition: &[(u16, &[u32])],
+        series_by_partition: &[PartitionSeries<'_>],
         from: TimestampNs,
         to: TimestampNs,
         read_mode: SampleReadMode,
@@ -148,8 +157,8 @@ impl BlockReader {
             SampleReadMode::Summed => OptionalSampleColumns::default(),
         };
         let mut plan = SampleFetchPlan { columns, room: self.sample_room(), ..SampleFetchPlan::default() };
-        for (part, series) in series_by_partition {
-            let missing = self.missing_rows(*part, series, from, to, read_mode, &mut plan).await?;
+        for &PartitionSeries { partition_number: part, series_indexes: series } in series_by_partition {
+            let missing = self.missing_rows(part, series, from, to, read_mode, &mut plan).await?;
             if !missing.samples.is_empty() || !missing.sums.is_empty() {
                 plan.partitions.push(missing);
             }
@@ -164,11 +173,12 @@ impl BlockReader {
     #[boxed]
     pub async fn plan_fetching_sums_per_service(
         &self,
-        series_by_partition: &[(u16, &[u32])],
+        series_by_partition: &[PartitionSeries<'_>],
         bucketed_range: BucketedTimeRange,
     ) -> Result<SampleFetchPlan, ReadError> {
         let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
-        for &(part, series) in series_by_partition.iter().filter(|(_, series)| !series.is_empty()) {
+        let non_empty = series_by_partition.iter().filter(|selected| !selected.series_indexes.is_empty());
+        for &PartitionSeries { partition_number: part, series_indexes: series } in non_empty {
             let mut missing = MissingRows { part, ..MissingRows::default() };
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();

@@ -17,7 +17,7 @@ use crate::sums::{
 use crate::table::{PUSH_COLUMNS, Table};
 
 /// Inclusive time ranges that the precomputed sums of a whole service do not cover. They must be read from the individual series.
-type Gaps = Vec<(TimestampNs, TimestampNs)>;
+type UncoveredTimeRanges = Vec<(TimestampNs, TimestampNs)>;
 
 impl BlockReader {
     /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
@@ -70,7 +70,7 @@ impl BlockReader {
         series_index: u32,
         range: BucketedTimeRange,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-    ) -> Result<Gaps, ReadError> {
+    ) -> Result<UncoveredTimeRanges, ReadError> {
         let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
         let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series: series_index, ..batch });
         self.emit_pieces(
@@ -90,7 +90,7 @@ impl BlockReader {
         part: u16,
         series: u32,
         range: BucketedTimeRange,
-    ) -> Result<(Vec<(u32, Rollup)>, Gaps), ReadError> {
+    ) -> Result<(Vec<(u32, Rollup)>, UncoveredTimeRanges), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {
             return Ok((Vec::new(), vec![range.clip_to_query_range((i64::MIN, i64::MAX))]));

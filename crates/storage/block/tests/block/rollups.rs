@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_block::reader::PartitionSeries;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, SampleReadMode};
 use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock};
@@ -114,7 +115,8 @@ proptest! {
                 let to = (from + length) * MINUTE;
         let from = from * MINUTE;
                 // Entries are evicted only during planning.
-                cached.plan_sample_fetch(&[(0, &[0, 1, 2])], TimestampNs(from), TimestampNs(to), SampleReadMode::Summed).await.unwrap();
+                let selected = [PartitionSeries { partition_number: 0, series_indexes: &[0, 1, 2] }];
+                cached.plan_sample_fetch(&selected, TimestampNs(from), TimestampNs(to), SampleReadMode::Summed).await.unwrap();
                 assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
             }
         });

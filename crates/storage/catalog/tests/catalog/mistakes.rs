@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, WriteAheadLogRange};
+use flamelake_catalog::IngestersToQuery;
+use flamelake_catalog::CleanupOnset;
 use flamelake_catalog::{
     CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, CleanupReason, Commit, GarbageCollectionReport,
     ReasonToKeepUnlistedBlock, RemovalReason, Ulid,
@@ -326,7 +328,7 @@ async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtim
     let mut old = Installation::new();
     let block = Ulid::from_parts(1, 1);
     let observe = async |old: &Installation, is_expired: bool| {
-        let seen = is_expired.then_some((block, false)).into_iter().collect();
+        let seen = is_expired.then_some((block, CleanupOnset::Normal)).into_iter().collect();
         let waits = old
             .catalog
             .advance_grace_periods_before_cleanup(&tenant(), CleanupReason::Expired, seen, 2 * DAY)
@@ -418,11 +420,11 @@ async fn a_repair_says_that_marks_were_lost() {
     }
     installation.restart();
     let state = installation.state().await;
-    assert_eq!(state.ingesters_with_unflushed_rows(), Some(["one"].into()), "the mark is in a checkpoint");
+    assert_eq!(state.ingesters_with_unflushed_rows(), IngestersToQuery::Only(["one"].into()), "the mark is in a checkpoint");
     assert_eq!(state.covered.keys().collect::<Vec<_>>(), [LOG]);
     installation.lose("tenants/t/catalog/", |_| true).await;
     installation.restart();
-    assert_eq!(installation.state().await.ingesters_with_unflushed_rows(), None);
+    assert_eq!(installation.state().await.ingesters_with_unflushed_rows(), IngestersToQuery::All);
 }
 
 #[tokio::test]
@@ -444,7 +446,7 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
         }
         assert_eq!(
             installation.state().await.ingesters_with_unflushed_rows(),
-            Some(["kept"].into()),
+            IngestersToQuery::Only(["kept"].into()),
             "{has_later_commit}"
         );
     }
