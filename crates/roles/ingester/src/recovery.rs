@@ -10,6 +10,7 @@ use std::sync::Arc;
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
+use flamelake_journal::LogDeletionOutcome;
 use flamelake_journal::{JournalError, LogId, LogStore, StoredLogReader, WriteAheadLogSegment, open_replayable_logs};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
@@ -35,7 +36,7 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
             continue;
         }
         match epoch.try_purge().await {
-            Ok(true) => {
+            Ok(LogDeletionOutcome::Complete) => {
                 info!(log, "deleted an old write-ahead log whose rows are all in blocks");
                 shared.forget_old_log(&log);
                 for tenant in tenants {
@@ -44,7 +45,7 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
             }
             // The log's rows are deleted, but one object remains in the bucket for `log.tombstone-keep`. That object, the tombstone, stops
             // the log's former writer from appending.
-            Ok(false) => {}
+            Ok(LogDeletionOutcome::Incomplete) => {}
             Err(error) => {
                 warn!(
                     log,

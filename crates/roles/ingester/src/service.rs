@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
+use flamelake_journal::LogPosition;
 use flamelake_journal::{JournalConfig, LogId, StoredLogReader};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
@@ -276,7 +277,7 @@ async fn clean(shared: Arc<IngesterState>) {
 async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let _one_at_a_time = shared.purging.lock().await;
     let journal = shared.journal()?;
-    let (log, cut_at) = journal.start_new_log_file().await?;
+    let LogPosition { log_name: log, segment_number: cut_at } = journal.start_new_log_file().await?;
     flush_all(shared).await?;
     let old_logs = delete_covered(shared).await;
     let is_uncovered =

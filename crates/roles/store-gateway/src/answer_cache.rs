@@ -16,6 +16,7 @@ use flamelake_debuginfo::PerQuerySymbolTableLookup;
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats};
 use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
+use flamelake_query_engine::FinishedSum;
 use flamelake_query_engine::{
     CacheKey, CacheableQueryResult, QueryCacheHandle, ServiceCostsPerStack, ServiceCostsPerStackBuilder,
     query_needs_symbols,
@@ -337,16 +338,16 @@ impl AnswerCache {
         cache: &QueryCacheHandle,
         subquery: &Subquery,
         builder: &ServiceCostsPerStackBuilder,
-        build: impl Future<Output = Result<(ServiceCostsPerStack, bool), StatusError>>,
+        build: impl Future<Output = Result<FinishedSum, StatusError>>,
     ) -> Result<Arc<ServiceCostsPerStack>, StatusError> {
         let key = make_key(subquery.sources, builder.input_query());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
             return Ok(sum);
         }
-        let (sum, is_whole) = build.await?;
+        let FinishedSum { sum, is_complete } = build.await?;
         let sum = Arc::new(sum);
-        if is_whole && sum.memory_bytes() <= self.sum_bytes_max {
+        if is_complete && sum.memory_bytes() <= self.sum_bytes_max {
             cache.insert_final_result(key, &sum);
         }
         Ok(sum)

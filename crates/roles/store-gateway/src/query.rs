@@ -9,6 +9,7 @@ use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
+use flamelake_query_engine::FinishedSum;
 use flamelake_query_engine::{
     BlockReadPlan, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, ServiceCostsPerStackBuilder, execute,
     execute_cached, partitions_with_cached_call_trees,
@@ -123,8 +124,8 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
-        let (sum, is_whole) = builder.finish();
-        Ok((sum, is_whole && total.is_complete()))
+        let FinishedSum { sum, is_complete } = builder.finish();
+        Ok(FinishedSum { sum, is_complete: is_complete && total.is_complete() })
     };
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
     let _charge = MemoryReservation::reserve(sum.memory_bytes()).await;

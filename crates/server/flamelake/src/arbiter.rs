@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
+use flamelake_object_storage::PutCleanupReport;
 use flamelake_object_storage::{
     BUCKET_VERSIONING_WARNING, Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError,
 };
@@ -108,8 +109,8 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
 /// failure, the next start tries again.
 async fn sweep(bucket: &Bucket) {
     match bucket.clean_up_after_interrupted_puts(ABANDONED_AFTER).await {
-        Ok((0, 0)) => {}
-        Ok((names, objects)) => {
+        Ok(PutCleanupReport { released_keys: 0, deleted_objects: 0 }) => {}
+        Ok(PutCleanupReport { released_keys: names, deleted_objects: objects }) => {
             info!(names, objects, "removed the leftovers of interrupted writes from etcd and the bucket")
         }
         Err(error) => warn!(

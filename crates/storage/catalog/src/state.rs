@@ -15,6 +15,12 @@ use crate::ranges::subtract;
 /// one copy in memory.
 const RANGES_COMPARED: usize = 64;
 
+/// The name of a write-ahead log: `<ingester>/<epoch>`.
+pub type LogName = String;
+
+/// The sequence number of a segment within its write-ahead log.
+pub type SegmentNumber = u64;
+
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
@@ -191,7 +197,7 @@ impl CatalogState {
 
     /// Returns, for each write-ahead log, the last segment whose rows are in blocks. The catalog normally stores this number in `covered`.
     /// If a log has no entry there, the number is the log's highest segment in the log ranges of the live blocks.
-    pub fn last_flushed_segments(&self) -> BTreeMap<String, u64> {
+    pub fn last_flushed_segments(&self) -> BTreeMap<LogName, SegmentNumber> {
         let mut logs = self.covered.clone();
         for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
             let through = logs.entry(range.log.clone()).or_default();

@@ -18,6 +18,9 @@ use crate::partition_list_cache::PartitionListCache;
 use crate::upgrade::{ClusterFormats, FormatUpgrade};
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
+/// The version of the format in which a catalog is stored. A release refuses to read versions that are newer than it knows.
+pub type CatalogFormatVersion = u32;
+
 /// Reads and writes the catalogs of all tenants in a bucket. It is cheap to clone, and clones share one cache.
 #[derive(Clone, Debug)]
 pub struct CatalogStore {
@@ -65,17 +68,17 @@ impl CatalogStore {
 
     /// Allows this store to upgrade catalogs to later storage formats.
     ///
-    /// `get_format_readable_by_all` returns the highest format that all processes of the cluster can read. It returns `None` while
-    /// the list of processes may be incomplete. `announce_stored_format` is called whenever a catalog has a higher format than seen before.
+    /// `version_supported_by_cluster` returns the highest format that all processes of the cluster can read. It returns `None` while
+    /// the list of processes may be incomplete. `on_newer_version_seen` is called whenever a catalog has a higher format than seen before.
     #[must_use]
     pub fn with_callbacks_for_format_upgrades(
         self,
-        get_format_readable_by_all: impl Fn() -> Option<u32> + Send + Sync + 'static,
-        announce_stored_format: impl Fn(u32) + Send + Sync + 'static,
+        version_supported_by_cluster: impl Fn() -> Option<CatalogFormatVersion> + Send + Sync + 'static,
+        on_newer_version_seen: impl Fn(CatalogFormatVersion) + Send + Sync + 'static,
     ) -> Self {
         self.inner.upgrade.set_members(ClusterFormats {
-            common_format: Box::new(get_format_readable_by_all),
-            announce: Box::new(announce_stored_format),
+            common_format: Box::new(version_supported_by_cluster),
+            announce: Box::new(on_newer_version_seen),
         });
         self
     }
@@ -105,7 +108,7 @@ impl CatalogStore {
 
     /// Returns the highest storage format to which catalogs may be upgraded now. A format is allowed once all processes of the cluster have
     /// been able to read it for `catalog.upgrade-delay`. Call this regularly, because that delay is measured between calls.
-    pub fn max_allowed_catalog_format(&self) -> u32 {
+    pub fn max_allowed_catalog_format(&self) -> CatalogFormatVersion {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 

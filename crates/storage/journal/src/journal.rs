@@ -38,6 +38,21 @@ const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
 /// Maximum number of written segments that wait to be loaded into the ingester's memory.
 const APPLY_QUEUE: usize = 4;
 
+/// The name of a write-ahead log: `<ingester>/<epoch>`.
+pub type LogName = String;
+
+/// The sequence number of a segment within its write-ahead log.
+pub type SegmentNumber = u64;
+
+/// Identifies one segment of one write-ahead log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogPosition {
+    /// The log that contains the segment.
+    pub log_name: LogName,
+    /// The segment's number in that log.
+    pub segment_number: SegmentNumber,
+}
+
 /// A value that is passed to [`DurableEntrySink::apply`] together with an entry. It stays in memory and is never written to the
 /// log.
 pub type DecodedEntryPayload = Box<dyn std::any::Any + Send + Sync>;
@@ -54,7 +69,7 @@ pub trait DurableEntrySink: Send + Sync + 'static {
 
     /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
     /// that point the segment is durable, but its pushes are not yet acknowledged.
-    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>);
+    fn apply(&self, seq: SegmentNumber, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>);
 }
 
 /// A push that is waiting until its segment is durable and has been loaded into the ingester's memory.
@@ -106,7 +121,7 @@ struct Shared {
 #[derive(Clone, Debug)]
 pub struct SegmentPossiblyMissedByTakeover {
     /// Number of the segment.
-    pub seq: u64,
+    pub seq: SegmentNumber,
     /// The segment's entries, in order.
     pub entries: Vec<JournalEntry>,
 }
@@ -177,20 +192,20 @@ impl Journal {
     ///
     /// After an error, the entry is not acknowledged, but it may have been stored and reappear when the log is replayed. Only the error
     /// code `resource_exhausted` guarantees that it was not stored.
-    pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
+    pub async fn append(&self, entry: JournalEntry) -> Result<SegmentNumber, JournalError> {
         self.append_with_decoded_payload(entry, None).await
     }
 
-    /// Like [`append`](Self::append). `decoded_payload` is passed to [`DurableEntrySink::apply`] with the entry, or dropped if
+    /// Like [`append`](Self::append). `payload_for_sink` is passed to [`DurableEntrySink::apply`] with the entry, or dropped if
     /// the entry is not applied.
     pub async fn append_with_decoded_payload(
         &self,
         entry: JournalEntry,
-        decoded_payload: Option<DecodedEntryPayload>,
-    ) -> Result<u64, JournalError> {
+        payload_for_sink: Option<DecodedEntryPayload>,
+    ) -> Result<SegmentNumber, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
-        let done = self.enqueue(entry, decoded_payload)?;
+        let done = self.enqueue(entry, payload_for_sink)?;
         let result = done.await.unwrap_or(Err(JournalError::Closed));
         let taken = clock.monotonic().saturating_sub(started);
         self.shared.store.metrics().append_seconds.observe(taken.as_secs_f64());
@@ -230,7 +245,7 @@ impl Journal {
 
     /// Writes an empty segment to a new file or object, so that all earlier segments can be deleted. Returns the name
     /// of the log and the number of the new segment.
-    pub async fn start_new_log_file(&self) -> Result<(String, u64), JournalError> {
+    pub async fn start_new_log_file(&self) -> Result<LogPosition, JournalError> {
         let open = self.shared.open.lock().clone();
         open.log.cut().await?;
         let blank = JournalEntry { tenant: TenantId::anonymous(), frames: Vec::new() };
@@ -238,11 +253,14 @@ impl Journal {
         let now = self.log_name();
         // If a new write-ahead log was started meanwhile, the segment number `seq` may belong to the old log or to the new one. Fail, so
         // that the caller tries again.
-        if now == open.id.name() { Ok((now, seq)) } else { Err(JournalError::Closed) }
+        if now != open.id.name() {
+            return Err(JournalError::Closed);
+        }
+        Ok(LogPosition { log_name: now, segment_number: seq })
     }
 
     /// Returns the number of the last durable segment in the current log.
-    pub fn last_durable_segment_number(&self) -> u64 {
+    pub fn last_durable_segment_number(&self) -> SegmentNumber {
         self.shared.durable.load(Ordering::Acquire)
     }
 
@@ -255,28 +273,32 @@ impl Journal {
 
     /// Returns, for each log, the last segment that must be flushed to blocks so that at most `max_unflushed_bytes` of log data
     /// remain. The map is empty if no more than that remains already.
-    pub fn last_segment_to_flush_per_log(&self, max_unflushed_bytes: u64) -> BTreeMap<String, u64> {
+    pub fn last_segment_to_flush_per_log(&self, max_unflushed_bytes: u64) -> BTreeMap<LogName, SegmentNumber> {
         self.shared.uncovered.lock().oldest(max_unflushed_bytes)
     }
 
-    /// Deletes the segments of the current log up to and including the number `last_seq`. Their rows must already be in blocks, for every
+    /// Deletes the segments of the current log up to the number `up_to_inclusive`. Their rows must already be in blocks, for every
     /// tenant. Some segments may stay, as [`WritableLog::delete_through`] describes.
-    pub async fn delete_flushed_segments(&self, last_seq: u64) -> Result<(), JournalError> {
-        self.delete_flushed_segments_of_log(&self.log_name(), last_seq).await
+    pub async fn delete_flushed_segments(&self, up_to_inclusive: SegmentNumber) -> Result<(), JournalError> {
+        self.delete_flushed_segments_of_log(&self.log_name(), up_to_inclusive).await
     }
 
     /// Like [`delete_flushed_segments`](Self::delete_flushed_segments), but for any log that this process has written, including those that
     /// accept no more writes.
     #[boxed]
-    pub async fn delete_flushed_segments_of_log(&self, log_name: &str, last_seq: u64) -> Result<(), JournalError> {
-        self.shared.mark_covered(log_name, last_seq);
+    pub async fn delete_flushed_segments_of_log(
+        &self,
+        log_name: &str,
+        up_to_inclusive: SegmentNumber,
+    ) -> Result<(), JournalError> {
+        self.shared.mark_covered(log_name, up_to_inclusive);
         let open = self.shared.open.lock().clone();
         if open.id.name() == log_name && !self.is_ended(&open.id) {
-            return open.log.delete_through(last_seq).await;
+            return open.log.delete_through(up_to_inclusive).await;
         }
         let ended = self.shared.ended.lock().iter().find(|(id, _)| id.name() == log_name).cloned();
         // A log that accepts no more writes is deleted as a whole, once its last segment is in blocks.
-        let Some((id, last)) = ended.filter(|(_, last)| *last <= last_seq) else { return Ok(()) };
+        let Some((id, last)) = ended.filter(|(_, last)| *last <= up_to_inclusive) else { return Ok(()) };
         // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
         // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {

@@ -6,8 +6,17 @@ use futures::{StreamExt, stream};
 
 pub use crate::log::SegmentStream;
 use crate::log::{LogId, LogStore, ReplayableLog};
-use crate::{JournalError, JournalMetrics};
+use crate::{JournalError, JournalMetrics, SegmentNumber};
 use flamelake_runtime::clock::SharedClock;
+
+/// What is left of a write-ahead log after an attempt to delete it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogDeletionOutcome {
+    /// Nothing is left, so the catalogs no longer need to track the log.
+    Complete,
+    /// Part of the log remains, such as its end marker. Try again later.
+    Incomplete,
+}
 
 /// A stored write-ahead log that is opened for reading, usually that of an earlier run of an ingester. After
 /// [`seal`](Self::seal), no process can append to it.
@@ -59,7 +68,7 @@ impl StoredLogReader {
     }
 
     /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments. Idempotent.
-    pub async fn seal(&self) -> Result<u64, JournalError> {
+    pub async fn seal(&self) -> Result<SegmentNumber, JournalError> {
         self.log.seal().await
     }
 
@@ -86,11 +95,11 @@ impl StoredLogReader {
         self.log.bytes().await
     }
 
-    /// Deletes the log's segments. Call it only once all their rows are stored in blocks. Returns true if nothing of the log is left, so
-    /// that the catalogs no longer need to track it.
+    /// Deletes the log's segments. Call it only once all their rows are stored in blocks.
     ///
-    /// In a bucket, the log's end marker is kept for `log.tombstone-keep`, so call this periodically until it returns true.
-    pub async fn try_purge(&self) -> Result<bool, JournalError> {
-        self.log.delete().await
+    /// In a bucket, the log's end marker is kept for `log.tombstone-keep`, so call this periodically until the deletion is complete.
+    pub async fn try_purge(&self) -> Result<LogDeletionOutcome, JournalError> {
+        let is_deleted = self.log.delete().await?;
+        Ok(if is_deleted { LogDeletionOutcome::Complete } else { LogDeletionOutcome::Incomplete })
     }
 }

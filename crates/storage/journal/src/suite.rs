@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
+use crate::{LogName, SegmentNumber};
 use crate::{
     DecodedEntryPayload, DurableEntrySink, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
     StoredLogReader, WriteAheadLogSegment, open_replayable_logs,
@@ -39,7 +40,7 @@ impl RecordingEntrySink {
     }
 
     /// Returns the names (`<ingester>/<epoch>`) of the logs that have begun.
-    pub fn started_log_names(&self) -> Vec<String> {
+    pub fn started_log_names(&self) -> Vec<LogName> {
         self.epochs.lock().clone()
     }
 }
@@ -83,17 +84,20 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
 
 /// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
 pub async fn seal_log_and_read_segments(
-    epoch: &StoredLogReader,
-    after_segment_number: u64,
+    log: &StoredLogReader,
+    after_segment_number: SegmentNumber,
 ) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
-    epoch.seal().await.unwrap();
-    epoch.read_segments_after(after_segment_number).await.unwrap().collect().await
+    log.seal().await.unwrap();
+    log.read_segments_after(after_segment_number).await.unwrap().collect().await
 }
 
 /// Ends a log and returns the entries of its segments after `after_segment_number`, each with its segment's number. Panics if a segment
 /// cannot be read.
-pub async fn seal_log_and_read_entries(epoch: &StoredLogReader, after_segment_number: u64) -> Vec<(u64, JournalEntry)> {
-    let segments = seal_log_and_read_segments(epoch, after_segment_number).await;
+pub async fn seal_log_and_read_entries(
+    log: &StoredLogReader,
+    after_segment_number: SegmentNumber,
+) -> Vec<(SegmentNumber, JournalEntry)> {
+    let segments = seal_log_and_read_segments(log, after_segment_number).await;
     let entries = |segment: Result<WriteAheadLogSegment, JournalError>| {
         let segment = segment.unwrap();
         segment.entries.into_iter().map(move |entry| (segment.seq, entry)).collect::<Vec<_>>()

@@ -124,17 +124,17 @@ impl StorageFaults {
         self.inject_for_matching_keys(operation, "", 0, times, fault);
     }
 
-    /// Injects `fault` into requests of the kind `operation` whose key contains `key_part`. The first `skipped_requests` such requests are
+    /// Injects `fault` into requests of the kind `operation` whose key contains `key_part`. The first `requests_spared_first` such requests are
     /// spared, and the next `faulty_requests` get the fault.
     pub fn inject_for_matching_keys(
         &self,
         operation: StorageOperation,
         key_part: &str,
-        skipped_requests: usize,
+        requests_spared_first: usize,
         faulty_requests: usize,
         fault: StorageFault,
     ) {
-        let when = When::Between { skip: skipped_requests, times: faulty_requests };
+        let when = When::Between { skip: requests_spared_first, times: faulty_requests };
         self.add(Plan { operations: vec![operation], key_part: key_part.to_owned(), fault, when, matched: 0 });
     }
 

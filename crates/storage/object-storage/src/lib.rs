@@ -28,6 +28,7 @@ pub mod faulty;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
+pub use bucket::arbiter::PutCleanupReport;
 pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError};
 pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
 pub use bucket::upload::ObjectUpload;

@@ -27,8 +27,8 @@ impl StoreClockEstimate {
     }
 
     /// Improves the estimate of the store's clock from the timestamps in a listing that has just returned.
-    pub fn observe_listing(&self, entries: &[StoredObjectMetadata]) {
-        if let Some(newest_ms) = entries.iter().map(|entry| entry.last_modified_ms).max() {
+    pub fn observe_listing(&self, listed_objects: &[StoredObjectMetadata]) {
+        if let Some(newest_ms) = listed_objects.iter().map(|entry| entry.last_modified_ms).max() {
             self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
         }
     }

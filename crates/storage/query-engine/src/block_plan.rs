@@ -29,6 +29,20 @@ use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 /// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
 const ROW_WORK: u64 = 16;
 
+/// The number of a partition within a block.
+pub type BlockPartitionNumber = u16;
+
+/// Keeps the prefetched bytes of some partitions in memory until it is dropped.
+#[derive(Debug)]
+pub struct PrefetchedData {
+    /// Holds the tables that the query needs, such as those of series and symbols.
+    pub tables: ReadAheadGuard,
+    /// Holds the samples. It is empty if they were not prefetched.
+    pub samples: ReadAheadGuard,
+    /// Where the samples are in the block. It is empty if they have not been located.
+    pub sample_plan: SampleFetchPlan,
+}
+
 /// Lists which tables and partitions of a block one query reads. A partition holds the data of one service.
 #[derive(Debug)]
 pub struct BlockReadPlan {
@@ -73,7 +87,7 @@ impl BlockReadPlan {
     }
 
     /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
-    pub fn estimate_partition_cost(&self, reader: &BlockReader, partition_number: u16) -> u64 {
+    pub fn estimate_partition_cost(&self, reader: &BlockReader, partition_number: BlockPartitionNumber) -> u64 {
         let Some(partition) = reader.meta().partitions.get(usize::from(partition_number)) else { return 0 };
         // If the query reads samples, estimate its cost by the number of samples alone. The estimate decides how many parallel tasks are
         // used. Each task fetches its samples with a separate request, so further tasks pay off only if there are many samples.
@@ -92,7 +106,10 @@ impl BlockReadPlan {
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
-    pub fn split_into_prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, ProfileSourceError> {
+    pub fn split_into_prefetch_batches(
+        &self,
+        reader: &BlockReader,
+    ) -> Result<Vec<&[BlockPartitionNumber]>, ProfileSourceError> {
         Ok(reader.group_partitions_for_read_ahead(&self.parts, self.needs)?)
     }
 
@@ -106,12 +123,16 @@ impl BlockReadPlan {
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
-        partition_numbers: &[u16],
-    ) -> Result<([ReadAheadGuard; 2], SampleFetchPlan), ProfileSourceError> {
+        partition_numbers: &[BlockPartitionNumber],
+    ) -> Result<PrefetchedData, ProfileSourceError> {
         let tables =
             async { Ok::<_, ProfileSourceError>(reader.read_ahead(partition_numbers, self.needs).boxed().await?) };
         if self.index.is_none() && !reader.is_index_cached(partition_numbers) {
-            return Ok(([tables.await?, ReadAheadGuard::default()], SampleFetchPlan::default()));
+            return Ok(PrefetchedData {
+                tables: tables.await?,
+                samples: ReadAheadGuard::default(),
+                sample_plan: SampleFetchPlan::default(),
+            });
         }
         // The table that locates each profile's samples is already prefetched or cached, so the samples can be fetched together with the
         // other tables. If the samples are too large to prefetch, the caller fetches them later in several steps.
@@ -128,7 +149,7 @@ impl BlockReadPlan {
             Ok((ahead, plan))
         };
         let (tables, (samples, plan)) = futures::try_join!(tables, samples)?;
-        Ok(([tables, samples], plan))
+        Ok(PrefetchedData { tables, samples, sample_plan: plan })
     }
 
     /// Works out which samples of the partitions `partition_numbers` must still be fetched for the query, and where they are in the block.
@@ -140,7 +161,7 @@ impl BlockReadPlan {
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
-        partition_numbers: &[u16],
+        partition_numbers: &[BlockPartitionNumber],
     ) -> Result<SampleFetchPlan, ProfileSourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
             return Ok(SampleFetchPlan::default());
@@ -271,7 +292,7 @@ impl std::fmt::Debug for PartitionSubsetView<'_> {
 
 impl<'a> PartitionSubsetView<'a> {
     /// Creates a view of the partitions `partition_numbers`, which must be in ascending order.
-    pub fn new(block: &'a BlockReader, partition_numbers: &'a [u16]) -> Self {
+    pub fn new(block: &'a BlockReader, partition_numbers: &'a [BlockPartitionNumber]) -> Self {
         Self { block, parts: partition_numbers }
     }
 

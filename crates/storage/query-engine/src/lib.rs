@@ -35,12 +35,15 @@ mod heatmap;
 mod merge;
 mod bounds;
 
+pub use block_plan::{BlockPartitionNumber, PrefetchedData};
 pub use block_plan::{BlockReadPlan, PartitionSubsetView, query_needs_symbols};
 pub use execute::{execute, execute_cached};
 pub use merge::PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
 pub use result_cache::{CacheKey, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
+pub use service_sum::FinishedSum;
 pub use service_sum::{ServiceCostsPerStack, ServiceCostsPerStackBuilder};
+pub use source::SourcePartitionNumber;
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
 };

@@ -36,6 +36,16 @@ pub struct ServiceCostsPerStack {
     stats: QueryStats,
 }
 
+/// The result of [`ServiceCostsPerStackBuilder::finish`].
+#[derive(Debug)]
+pub struct FinishedSum {
+    /// The summed samples.
+    pub sum: ServiceCostsPerStack,
+    /// Whether `sum` includes everything that was added. It is false if [`ServiceCostsPerStackBuilder::add_samples`] reached the memory
+    /// limit, and has already returned some of the sums.
+    pub is_complete: bool,
+}
+
 /// Builds a [`ServiceCostsPerStack`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
 pub struct ServiceCostsPerStackBuilder {
@@ -149,12 +159,11 @@ impl ServiceCostsPerStackBuilder {
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the summed samples, and true if they include everything that was added. The flag is false if
-    /// [`Self::add_samples`] reached the memory limit, and has already returned some of the sums.
-    pub fn finish(&self) -> (ServiceCostsPerStack, bool) {
+    /// Returns the summed samples that [`Self::add_samples`] has not already returned.
+    pub fn finish(&self) -> FinishedSum {
         let growing = std::mem::take(&mut *self.growing.lock());
-        let is_whole = !growing.is_rest;
-        (growing.freeze(&self.series), is_whole)
+        let is_complete = !growing.is_rest;
+        FinishedSum { sum: growing.freeze(&self.series), is_complete }
     }
 }
 

@@ -15,6 +15,9 @@ use flamelake_symbols::SymbolSource;
 
 use crate::CacheKey;
 
+/// The number of a partition within a [`ProfileSource`].
+pub type SourcePartitionNumber = u32;
+
 /// Identifies the contents of a partition for use in cache keys. It is unique within one tenant and one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PartitionContentId {
@@ -33,7 +36,7 @@ pub enum PartitionContentId {
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
     /// The partition's number, which the methods of [`ProfileSource`] take as their `part` argument.
-    pub part: u32,
+    pub part: SourcePartitionNumber,
     /// Identifies the partition's contents in cache keys. If it is `None`, sums of the partition are not cached.
     pub rows_id: Option<PartitionContentId>,
     /// Value of the label `service_name`.
@@ -132,9 +135,12 @@ pub trait ProfileSource: Send + Sync {
     }
 }
 
-/// Calls `sink(name, file)` once for each function that a location refers to. Then calls it for each address that flame graphs show instead
-/// of a function name. The symbols must have been read with [`SymbolDetailLevel::Locations`].
-pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send)) {
+/// Calls `visit_name_and_file` once for each function that a location refers to. Then calls it for each address that flame graphs show
+/// instead of a function name. The symbols must have been read with [`SymbolDetailLevel::Locations`].
+pub async fn for_each_function(
+    symbols: &dyn SymbolSource,
+    visit_name_and_file: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
+) {
     let mut locations = IdSet::default();
     let mut functions = IdSet::default();
     let mut names = HashSet::new();
@@ -151,7 +157,7 @@ pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'
         has_unnamed |= lines.is_empty();
         for line in lines.iter().filter(|line| functions.is_new(line.function)) {
             let view = symbols.function(line.function);
-            sink(view.name, view.filename);
+            visit_name_and_file(view.name, view.filename);
             names.insert(view.name);
         }
     }
@@ -164,7 +170,7 @@ pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'
         }
         let name = symbols.name(symbols.function_node_name(node));
         if names.insert(name) {
-            sink(name, "");
+            visit_name_and_file(name, "");
         }
     }
 }

@@ -11,6 +11,7 @@ use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
+use flamelake_symbols::FilterProgress;
 use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolDetailLevel, SymbolSource};
 
 use crate::select::SelectedPartition;
@@ -118,7 +119,7 @@ pub(crate) async fn match_locations<'a>(
     )
     .await;
     let mut matcher = StackFilterLocationMatcher::new(symbols, stacks, service);
-    while matcher.match_batch_and_report_if_more() {
+    while matcher.match_batch_and_report_if_more() == FilterProgress::Unfinished {
         yield_to_other_tasks().await;
     }
     (matcher, charge)

@@ -15,5 +15,6 @@ mod locations;
 mod stacks;
 mod tree;
 
+pub use self::locations::FilterProgress;
 pub use self::locations::StackFilterLocationMatcher;
 pub use self::tree::FilteredSymbols;

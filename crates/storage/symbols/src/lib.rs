@@ -10,10 +10,12 @@ mod interner;
 mod append;
 mod filter;
 
+pub use filter::FilterProgress;
 pub use filter::{FilteredSymbols, StackFilterLocationMatcher};
 pub use flamelake_pprof::unsymbolised_frame_name;
 pub use snapshot::SymbolSnapshot;
 pub use source::{
     FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,
 };
+pub use source::{LocationId, StackId};
 pub use table::{SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};

@@ -16,7 +16,7 @@ use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
-use crate::{FunctionAndLineNumber, SymbolSnapshot};
+use crate::{FunctionAndLineNumber, StackId, SymbolSnapshot};
 
 /// The id of the empty stack, which is the root of both the location tree and the function tree.
 const ROOT: u32 = 0;
@@ -90,14 +90,14 @@ impl SymbolTable {
         Self { rows, index: Index::default(), scratch: Scratch::default() }
     }
 
-    /// Interns all symbols of `encoded_profile`, and sets `table_stack_ids[i]` to the table's id for the profile's stack `i`.
+    /// Interns all symbols of `encoded_profile`, and sets `stack_ids_out[i]` to the table's id for the profile's stack `i`.
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, table_stack_ids: &mut Vec<u32>) {
+    pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, stack_ids_out: &mut Vec<StackId>) {
         self.scratch.start(encoded_profile);
         self.intern_locations(encoded_profile);
-        table_stack_ids.clear();
-        table_stack_ids.reserve(encoded_profile.stack_ends.len());
-        self.intern_stacks(encoded_profile, table_stack_ids);
+        stack_ids_out.clear();
+        stack_ids_out.reserve(encoded_profile.stack_ends.len());
+        self.intern_stacks(encoded_profile, stack_ids_out);
     }
 
     /// Returns an immutable view of the current table. This is cheap because chunks are shared, and the view never blocks the writer.

@@ -28,6 +28,7 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
+pub use self::observations::ProcessFingerprint;
 pub use self::observations::{ComparisonParameters, ProcessCost, ProfileSetCosts};
 pub use self::outcome::{ExcessiveCostGrowth, SlowdownCheckOutcome};
 pub use self::result::{
@@ -104,21 +105,21 @@ impl Default for ProfileComparisonOptions {
 /// `baseline_and_candidate[1]`).
 pub fn compare_profile_sets(
     baseline_and_candidate: [&ProfileSetCosts; 2],
-    table: &ComparisonTable,
-    setup: &ComparisonParameters,
+    sample_counts: &ComparisonTable,
+    context: &ComparisonParameters,
     options: &ProfileComparisonOptions,
 ) -> Comparison {
     let ProfileComparisonOptions { by, confidence, limit, same_load, change_min, .. } = *options;
-    let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, setup, same_load) };
-    let data = DataShape::of(baseline_and_candidate, table, &found);
-    let subject = setup.cost.unwrap_or(MeasuredResource::Cpu);
-    let contrast = (!data.is_state).then(|| prepare_contrast(table, &found, subject, data.has_history));
+    let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, context, same_load) };
+    let data = DataShape::of(baseline_and_candidate, sample_counts, &found);
+    let subject = context.cost.unwrap_or(MeasuredResource::Cpu);
+    let contrast = (!data.is_state).then(|| prepare_contrast(sample_counts, &found, subject, data.has_history));
     // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
-    let total_noise = same_load.then(|| measure_total(baseline_and_candidate, table));
+    let total_noise = same_load.then(|| measure_total(baseline_and_candidate, sample_counts));
 
-    let work = estimate_work(table, setup, &found, data, contrast.as_ref(), total_noise);
+    let work = estimate_work(sample_counts, context, &found, data, contrast.as_ref(), total_noise);
     let noise = Noise::measure(baseline_and_candidate, &work, total_noise, data.is_state);
-    let comparisons = 1.0 + setup.other_comparisons as f64;
+    let comparisons = 1.0 + context.other_comparisons as f64;
     let tests = [OWN, TOTAL].map(|by| noise.test_all(by, comparisons));
 
     let whole = if found.baseline.value > 0.0 { found.baseline.value } else { found.candidate.value };
@@ -128,7 +129,7 @@ pub fn compare_profile_sets(
         found.functions = rows.list_all();
     }
     if let Some(total_change) = found.total_change {
-        found.work = state_work(&work, setup.cost, noise.process_weight, confidence).filter(|_| !same_load);
+        found.work = state_work(&work, context.cost, noise.process_weight, confidence).filter(|_| !same_load);
         let precise_work = found.work.filter(|work| work.is_precise());
         found.work_change = if same_load { Some(0.0) } else { precise_work.map(|work| round(work.change)) };
         found.same_work_change = found.work_change.map(|work| (total_change - work) / (1.0 + work));
@@ -137,16 +138,16 @@ pub fn compare_profile_sets(
         }
     }
 
-    let contrast = contrast.as_ref().zip(setup.cost);
+    let contrast = contrast.as_ref().zip(context.cost);
     let can_judge = data.is_testable && contrast.is_some_and(|(contrast, _)| contrast.find_obstacle().is_none());
-    let is_release = can_judge && is_release(&found, setup);
+    let is_release = can_judge && is_release(&found, context);
     let review = Review { work: &work, tests: &tests, contrast, is_release, change_min, whole };
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
     found.doubt =
         contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| MoreRequestsOrSlowerCode {
             function: function.to_owned(),
-            growth: growth.additional_cost() / work.kinds[0].growth / table.totals[0],
+            growth: growth.additional_cost() / work.kinds[0].growth / sample_counts.totals[0],
             relative: growth.additional_cost() / growth.expected,
         });
 

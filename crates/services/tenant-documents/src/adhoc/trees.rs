@@ -9,6 +9,7 @@ use flamelake_pprof::frame::{ProfileFrame, ValueType};
 use flamelake_pprof::{ProfileDecoder, ProfileLimits};
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_symbols::FilterProgress;
 use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolSource as _, SymbolTable};
 
 use super::{FILE_BYTES_MAX, UploadedPprofProfile};
@@ -139,7 +140,7 @@ impl Names {
         table.intern_profile_symbols(frame, &mut stack_ids);
         let snapshot = table.snapshot();
         let mut matcher = StackFilterLocationMatcher::new(&snapshot, filter, "");
-        while matcher.match_batch_and_report_if_more() {
+        while matcher.match_batch_and_report_if_more() == FilterProgress::Unfinished {
             if !filter.rules.is_empty() && is_late() {
                 let why = format!(
                     "the filter of stacks took longer than {FILTER_TIME_MAX:?}: use simpler regular expressions"

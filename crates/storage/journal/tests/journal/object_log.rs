@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_journal::LogDeletionOutcome;
 use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
@@ -242,9 +243,9 @@ async fn a_tombstone_outlives_its_log() {
     journal.close().await;
     let store = store_on(&bucket, clock.to_shared_clock());
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
-    assert!(!epochs[0].try_purge().await.unwrap());
+    assert_eq!(epochs[0].try_purge().await.unwrap(), LogDeletionOutcome::Incomplete);
     assert_eq!(bucket.list("log/").await.unwrap().len(), 1, "the tombstone");
     clock.advance(KEEP + Duration::from_secs(60));
-    assert!(epochs[0].try_purge().await.unwrap());
+    assert_eq!(epochs[0].try_purge().await.unwrap(), LogDeletionOutcome::Complete);
     assert!(open_replayable_logs(&store, "one", None).await.unwrap().is_empty());
 }

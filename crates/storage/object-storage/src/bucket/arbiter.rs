@@ -47,6 +47,15 @@ pub trait ConcurrentWriteArbiter: fmt::Debug + Send + Sync {
     async fn bindings(&self) -> Result<Vec<(String, String)>, ConcurrentWriteArbiterError>;
 }
 
+/// What [`Bucket::clean_up_after_interrupted_puts`] has removed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PutCleanupReport {
+    /// The number of keys that were still reserved for a writer although their objects exist.
+    pub released_keys: usize,
+    /// The number of temporary objects that were deleted.
+    pub deleted_objects: usize,
+}
+
 /// An error of the external service that decides between concurrent writers of an object.
 pub type ConcurrentWriteArbiterError = Box<dyn Error + Send + Sync>;
 
@@ -147,13 +156,13 @@ impl Bucket {
     /// decides between concurrent writers.
     ///
     /// It releases the keys that the arbiter still reserves although their objects exist. It also deletes the writers' temporary objects
-    /// that are older than `staged_object_min_age`. Returns the number of released keys and the number of deleted objects.
+    /// that are older than `temporary_object_min_age`.
     #[boxed]
     pub async fn clean_up_after_interrupted_puts(
         &self,
-        staged_object_min_age: Duration,
-    ) -> Result<(usize, usize), StorageError> {
-        let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
+        temporary_object_min_age: Duration,
+    ) -> Result<PutCleanupReport, StorageError> {
+        let Some(arbiter) = self.arbiter() else { return Ok(PutCleanupReport::default()) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
         let mut names = 0;
         let mut objects = 0;
@@ -164,14 +173,14 @@ impl Bucket {
             }
         }
         let before_ms =
-            self.now_ms().saturating_sub(i64::try_from(staged_object_min_age.as_millis()).unwrap_or(i64::MAX));
+            self.now_ms().saturating_sub(i64::try_from(temporary_object_min_age.as_millis()).unwrap_or(i64::MAX));
         for entry in self.list(FOLDER).await? {
             if entry.last_modified_ms < before_ms {
                 self.delete_staged(&entry.key).await;
                 objects += 1;
             }
         }
-        Ok((names, objects))
+        Ok(PutCleanupReport { released_keys: names, deleted_objects: objects })
     }
 }
 

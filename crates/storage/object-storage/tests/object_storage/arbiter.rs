@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_config::Secret;
+use flamelake_object_storage::PutCleanupReport;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::suite::{self, StoreWithoutConditionalCreate};
 use flamelake_object_storage::{
@@ -284,5 +285,6 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
         assert!(winners.is_empty() || winners == [stored[0]], "round {round}: {winners:?}, {} is stored", stored[0]);
     }
     assert!(processes[0].list("arbiter/").await.unwrap().is_empty());
-    assert_eq!(processes[0].clean_up_after_interrupted_puts(Duration::ZERO).await.unwrap(), (0, 0), "no name is left");
+    let report = processes[0].clean_up_after_interrupted_puts(Duration::ZERO).await.unwrap();
+    assert_eq!(report, PutCleanupReport::default(), "no name is left");
 }

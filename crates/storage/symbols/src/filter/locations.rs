@@ -7,7 +7,7 @@ use std::ops::Range;
 use flamelake_model::package::{CodeOrigin, FunctionSymbol};
 use flamelake_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
 
-use crate::{FunctionAndLineNumber, SymbolSource, unsymbolised_frame_name};
+use crate::{FunctionAndLineNumber, LocationId, SymbolSource, unsymbolised_frame_name};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
@@ -37,6 +37,15 @@ pub(super) struct MatchedLocation {
     pub(super) flags: u32,
     /// The frames of this location that the stack filter keeps, as indexes into `StackFilterLocationMatcher::frames`.
     pub(super) frames: Range<u32>,
+}
+
+/// Whether a stack filter has been matched against all locations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FilterProgress {
+    /// Some locations may be left, so another batch is needed.
+    Unfinished,
+    /// All locations have been matched.
+    Finished,
 }
 
 /// Matches the rules of a stack filter against all locations. It works incrementally, so that the caller can cancel
@@ -93,8 +102,8 @@ impl<'a> StackFilterLocationMatcher<'a> {
         }
     }
 
-    /// Matches the next batch of locations. Returns true if the caller must call it again.
-    pub fn match_batch_and_report_if_more(&mut self) -> bool {
+    /// Matches the next batch of locations. Call it until it returns [`FilterProgress::Finished`].
+    pub fn match_batch_and_report_if_more(&mut self) -> FilterProgress {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
             let location = self.symbols.stack_location(stack);
@@ -102,11 +111,11 @@ impl<'a> StackFilterLocationMatcher<'a> {
             if slot(&mut self.locations, location).flags == 0 {
                 self.locations[location as usize] = self.match_location(location);
                 if self.tests >= TESTS_PER_STEP {
-                    return true;
+                    return FilterProgress::Unfinished;
                 }
             }
         }
-        false
+        FilterProgress::Finished
     }
 
     /// Applies the filter's rules to the frames of one location. As in pprof, `focus` and `ignore` rules are tested on all frames, even on
@@ -186,7 +195,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
     }
 
     /// Returns the lines of a location that the filter keeps, innermost first.
-    pub fn lines_kept_by_filter(&self, location: u32) -> impl Iterator<Item = FunctionAndLineNumber> {
+    pub fn lines_kept_by_filter(&self, location: LocationId) -> impl Iterator<Item = FunctionAndLineNumber> {
         self.frames_of(location).iter().rev().copied().filter(|line| line.function != UNNAMED)
     }
 

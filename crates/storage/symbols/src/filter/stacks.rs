@@ -4,6 +4,7 @@ use flamelake_model::stack_filter::StackRuleAction;
 
 use super::StackFilterLocationMatcher;
 use super::locations::{IGNORED, PRUNES, STARTS};
+use crate::{LocationId, StackId};
 
 /// The result of the filter for one stack.
 #[derive(Clone, Copy, Default)]
@@ -40,8 +41,8 @@ impl StackFilterLocationMatcher<'_> {
     }
 
     /// Returns a function that takes a stack id, and appends the stack's locations that the filter keeps to a vector, leaf first. Call this
-    /// only after [`match_batch_and_report_if_more`](Self::match_batch_and_report_if_more) has returned false.
-    pub fn kept_locations_collector(&self) -> impl Fn(u32, &mut Vec<u32>) {
+    /// only after [`match_batch_and_report_if_more`](Self::match_batch_and_report_if_more) has finished.
+    pub fn kept_locations_collector(&self) -> impl Fn(StackId, &mut Vec<LocationId>) {
         let stacks = self.match_stacks();
         move |stack, out| {
             let mut at = stacks[stack as usize].end as usize;

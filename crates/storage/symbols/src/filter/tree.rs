@@ -26,7 +26,7 @@ pub struct FilteredSymbols {
 }
 
 impl FilteredSymbols {
-    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::match_batch_and_report_if_more`] has returned false.
+    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::match_batch_and_report_if_more`] has finished.
     pub fn new(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         // Mark the stacks that pass the filter, and their ancestors. Parents have lower ids, so one backward pass is

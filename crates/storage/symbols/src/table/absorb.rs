@@ -3,7 +3,7 @@
 
 use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};
-use crate::{FunctionAndLineNumber, FunctionView, MappingView, SymbolSource};
+use crate::{FunctionAndLineNumber, FunctionView, MappingView, StackId, SymbolSource};
 
 /// Maps the ids in the symbols that are being copied to ids in this table. It is filled on demand.
 #[derive(Default)]
@@ -22,7 +22,7 @@ impl SymbolTable {
     ///
     /// `source` must have been read with its locations. The cost is linear in the stacks and symbols of `source`, regardless of this
     /// table's size.
-    pub fn import_stacks(&mut self, source: &dyn SymbolSource) -> Vec<u32> {
+    pub fn import_stacks(&mut self, source: &dyn SymbolSource) -> Vec<StackId> {
         let mut known = IdMap::default();
         let mut out: Vec<u32> = Vec::with_capacity(source.stack_count() as usize);
         out.push(ROOT);
@@ -36,16 +36,20 @@ impl SymbolTable {
         out
     }
 
-    /// Like [`import_stacks`](Self::import_stacks), but copies only the stacks in `values_by_stack`, and replaces their ids with ids of
+    /// Like [`import_stacks`](Self::import_stacks), but copies only the stacks in `stack_values_to_remap`, and replaces their ids with ids of
     /// this table.
     ///
     /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program
     /// therefore gets the same ids.
-    pub fn import_stacks_ignoring_build_ids(&mut self, source: &dyn SymbolSource, values_by_stack: &mut [(u32, i64)]) {
-        // Select the stacks to copy: those in `values_by_stack`, and their ancestors. Their entries in `ids` are set to `UNKNOWN`, meaning
+    pub fn import_stacks_ignoring_build_ids(
+        &mut self,
+        source: &dyn SymbolSource,
+        stack_values_to_remap: &mut [(StackId, i64)],
+    ) {
+        // Select the stacks to copy: those in `stack_values_to_remap`, and their ancestors. Their entries in `ids` are set to `UNKNOWN`, meaning
         // that they still need an id in this table.
         let mut ids = vec![ROOT; source.stack_count() as usize];
-        values_by_stack.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
+        stack_values_to_remap.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
         for stack in (1..source.stack_count()).rev() {
             ids[source.stack_parent(stack) as usize] |= ids[stack as usize];
         }
@@ -58,7 +62,7 @@ impl SymbolTable {
                 ids[stack as usize] = index.stack_child(rows, ids[source.stack_parent(stack) as usize], location);
             }
         }
-        values_by_stack.iter_mut().for_each(|(stack, _)| *stack = ids[*stack as usize]);
+        stack_values_to_remap.iter_mut().for_each(|(stack, _)| *stack = ids[*stack as usize]);
     }
 }
 
