@@ -149,7 +149,7 @@ impl QueryClient {
             None => types,
             Some(name) if is_full_profile_type_id(name) => types.into_iter().filter(|one| one == name).collect(),
             Some(name) => resolve_profile_types(name, &types)
-                .unwrap_or_else(|kinds| kinds.into_iter().flat_map(|kind| kind.types).collect()),
+                .unwrap_or_else(|error| error.candidates.into_iter().flat_map(|kind| kind.types).collect()),
         })
     }
 
@@ -169,7 +169,7 @@ impl QueryClient {
             Ok(found) if !found.is_empty() || types.is_empty() => return Ok(found),
             _ if name.is_empty() => format!("there are no CPU profiles: specify another type with --type:\n  {all}"),
             Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
-            Err(kinds) => several_types(name, &kinds.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
+            Err(error) => several_types(name, &error.candidates.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
         };
         // Ask the server why no profiles of this type were found. For example, only series with other labels may have the type, or the
         // service's SDK may not be configured to send it.

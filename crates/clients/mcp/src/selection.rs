@@ -1,5 +1,6 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
+use flamelake_analysis::kind::AmbiguousProfileType;
 use flamelake_analysis::kind::{
     group_types_by_measurement, resolve_profile_types, warning_if_allocations_replace_inuse,
 };
@@ -119,7 +120,7 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
         }
         _ if name.is_empty() => ("the selected series have no CPU time profiles".to_owned(), types.to_vec()),
         Ok(_) => (format!("the selected series have no profile type called {}", quote(name)), types.to_vec()),
-        Err(kinds) => (
+        Err(AmbiguousProfileType { candidates: kinds }) => (
             format!("several profile types are called {}", quote(name)),
             kinds.into_iter().flat_map(|kind| kind.types).collect(),
         ),

@@ -13,6 +13,7 @@
 mod side;
 mod slices;
 
+use flamelake_analysis::compare::BlamedFunction;
 use flamelake_analysis::compare::{
     Comparison, ComparisonParameters, ComparisonTable, ProfileComparisonOptions, TimeSliceOrProcess,
     compare_profile_sets,
@@ -146,7 +147,7 @@ impl Querier {
         }
         let mut found = run_blocking(move || compare_profile_sets(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
-        if let Some((function, explanation)) = found.find_main_regression_explanation_mut()
+        if let Some(BlamedFunction { name: function, explanation }) = found.find_main_regression_explanation_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.build_callee_stack_filter())).await
         {
             explanation.choose_source_line(&lines);

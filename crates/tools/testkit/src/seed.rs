@@ -23,7 +23,7 @@ pub fn seeded_rng(test_name: &str) -> StdRng {
     StdRng::seed_from_u64(seed_for_test(test_name))
 }
 
-/// Returns how many iterations a long randomised test runs: `quick_count` in `make test`, and `release_count` in `make test-release`.
-pub fn test_iteration_count(quick_count: u64, release_count: u64) -> u64 {
-    if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { release_count } else { quick_count }
+/// Returns how many iterations a long randomised test runs: `quick_count` in `make test`, and `full_count` in `make test-release`.
+pub fn test_iteration_count(quick_count: u64, full_count: u64) -> u64 {
+    if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { full_count } else { quick_count }
 }

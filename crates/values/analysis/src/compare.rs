@@ -37,6 +37,7 @@ pub use self::result::{
     RegressionVerdict, SuspectedRegression, TrafficChangeInferredFromCosts,
 };
 use self::review::{Review, is_release, prepare_contrast};
+pub use self::summary::BlamedFunction;
 use self::summary::WORK_NOTED;
 pub use self::table::{ComparisonTable, TIME_SLICES_MAX, TimeSliceOrProcess};
 use self::table::{OWN, TOTAL, position};

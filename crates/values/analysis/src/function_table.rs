@@ -8,6 +8,7 @@ use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult, S
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 
+use crate::reading::ProfileWeight;
 use crate::cost::{SampleCost, SelfAndTotalCost};
 use crate::reading::AggregatedProfileValue;
 use crate::report::{BinaryWithoutSymbolsRow, FunctionRow, PackageRow};
@@ -34,16 +35,16 @@ pub struct Ranking<T> {
 }
 
 impl FunctionCostTable {
-    /// Adds the self and total cost of each function in `function_sums` to the table. `profile_weight` is the factor that converts these
+    /// Adds the self and total cost of each function in `sample_sums` to the table. `profile_weight` is the factor that converts these
     /// sums of stored values to a rate or an average, such as cores.
-    pub fn add_function_costs(&mut self, function_sums: &SelfAndTotalByFunction, profile_weight: f64) {
+    pub fn add_function_costs(&mut self, sample_sums: &SelfAndTotalByFunction, profile_weight: ProfileWeight) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
             own: SampleCost::from_sample_sum_and_multiplier(own, profile_weight),
             total: SampleCost::from_sample_sum_and_multiplier(total, profile_weight),
         };
-        let rows = function_sums.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
+        let rows = sample_sums.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
         self.own += SampleCost::from_sample_sum_and_multiplier(
-            function_sums.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
+            sample_sums.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
             profile_weight,
         );
         // The rows are sorted by name. So if the table is still empty, build its map from them in one step, without a look-up per row.

@@ -183,6 +183,13 @@ pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKi
     kinds.into_iter().map(|(measurement, types)| MeasurementKind { name: name(measurement, &types), types }).collect()
 }
 
+/// The error for a name that matches several kinds of measurement.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AmbiguousProfileType {
+    /// The kinds that the name matches.
+    pub candidates: Vec<MeasurementKind>,
+}
+
 /// Returns the profile type IDs among `stored_types` that the user's input `requested_name` refers to. They all measure the same thing. The
 /// list is empty if nothing matches.
 ///
@@ -191,7 +198,7 @@ pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKi
 pub fn resolve_profile_types(
     requested_name: &str,
     stored_types: &[String],
-) -> Result<Vec<String>, Vec<MeasurementKind>> {
+) -> Result<Vec<String>, AmbiguousProfileType> {
     if is_full_profile_type_id(requested_name) {
         return Ok(vec![requested_name.to_owned()]);
     }
@@ -233,23 +240,25 @@ pub fn resolve_profile_types(
     let found = candidates.into_iter().find(|found| !found.is_empty()).unwrap_or_default();
     match group_types_by_measurement(&found).len() {
         0 | 1 => Ok(found),
-        _ => Err(group_types_by_measurement(stored_types)
-            .into_iter()
-            .filter(|kind| kind.types.iter().any(|id| found.contains(id)))
-            .collect()),
+        _ => Err(AmbiguousProfileType {
+            candidates: group_types_by_measurement(stored_types)
+                .into_iter()
+                .filter(|kind| kind.types.iter().any(|id| found.contains(id)))
+                .collect(),
+        }),
     }
 }
 
-/// Returns the profile type ID that most agents use for the kind of measurement `measurement_name`, such as `memory`. If the name is
+/// Returns the profile type ID that most agents use for the kind of measurement `kind_name`, such as `memory`. If the name is
 /// unknown, returns the ID of CPU time.
-pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
-    Known::named(measurement_name).unwrap_or(&KNOWN[0]).usual
+pub fn most_common_profile_type(kind_name: &str) -> &'static str {
+    Known::named(kind_name).unwrap_or(&KNOWN[0]).usual
 }
 
-/// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
+/// Checks whether `stored_types` lack the well-known kind of measurement `kind_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
-pub fn default_type_for_missing_measurement(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
-    Known::named(measurement_name)
+pub fn default_type_for_missing_measurement(kind_name: &str, stored_types: &[String]) -> Option<&'static str> {
+    Known::named(kind_name)
         .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
         .map(|known| known.usual)
 }
@@ -275,17 +284,17 @@ pub fn is_same_or_similar_measurement(queried_type: &str, other_type: &str) -> b
         || Known::of(queried_type).is_some_and(|known| known.has_relative(other_type))
 }
 
-/// Whether the two profile types are duplicate measurements of the same thing, and `preferred_type` is the better one. If a process stores
-/// both, only `preferred_type` should be read.
-pub fn is_better_source_of_measurement(preferred_type: &str, other_type: &str) -> bool {
+/// Whether the two profile types are duplicate measurements of the same thing, and `profile_type` is the better one. If a process stores
+/// both, only `profile_type` should be read.
+pub fn is_better_source_of_measurement(profile_type: &str, other_type: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");
-    let are_halves = is_half(preferred_type) && is_half(other_type) && parts(preferred_type)[1] != parts(other_type)[1];
+    let are_halves = is_half(profile_type) && is_half(other_type) && parts(profile_type)[1] != parts(other_type)[1];
     let order = |id: &str| Known::of(id).map(|known| (id != known.usual, known.rank(id)));
-    is_same_measurement(preferred_type, other_type)
+    is_same_measurement(profile_type, other_type)
         && !are_halves
-        && (order(preferred_type), preferred_type) < (order(other_type), other_type)
+        && (order(profile_type), profile_type) < (order(other_type), other_type)
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub use self::steps::TimeSteps;
 use self::twins::twins_note;
 pub use self::weight_groups::ProfilesWithSameScaleFactor;
 use self::weight_groups::weigh_snapshots;
-pub use self::windows::{RateWindows, TimeBucketWeights};
+pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
 use crate::amount::{format_aggregated_value, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
@@ -47,6 +47,9 @@ const COVERED_PART_MIN: f64 = 0.8;
 /// A result carries a warning if the profiler ran for less than this fraction of the time that its profiles represent. Profiling for 30 s
 /// every five minutes is 10 %, and so gets no warning.
 const PROFILED_PART_MIN: f64 = 0.09;
+
+/// The factor that converts a sum of stored sample values to its contribution to a rate or an average, such as cores.
+pub type ProfileWeight = f64;
 
 /// How the value of an [`AggregatedProfileValue`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -216,18 +219,18 @@ pub struct AggregatedProfileValues {
 }
 
 impl AggregatedProfileValues {
-    /// Computes the rates, averages or sums. `pushes_by_profile_type` has one entry per profile type. Each entry says when the processes
+    /// Computes the rates, averages or sums. `push_summaries` has one entry per profile type. Each entry says when the processes
     /// pushed profiles, and what the values of those profiles add up to.
     ///
-    /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `pushes_by_profile_type`
+    /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `push_summaries`
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
-    pub fn new(pushes_by_profile_type: Vec<PushSummaries>, params: ProfileAggregationParams) -> Self {
+    pub fn new(push_summaries: Vec<PushSummaries>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
         let are_states = is_gauge_profile_type(&profile_type.to_string())
-            || pushes_by_profile_type.iter().any(|part| part.has_states);
-        let part_count = pushes_by_profile_type.len();
+            || push_summaries.iter().any(|part| part.has_states);
+        let part_count = push_summaries.len();
         let mut processes = Vec::new();
-        for (part, coverage) in pushes_by_profile_type.into_iter().enumerate() {
+        for (part, coverage) in push_summaries.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,

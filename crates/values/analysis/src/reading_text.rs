@@ -10,18 +10,18 @@ const ONE_PROCESS_MAX: f64 = 1.05;
 /// Returns a suffix that explains a formatted value: ` (30.0 min in 360 profiles)` after a rate, and
 /// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `sample_unit` is the unit of the
 /// sum.
-pub fn format_aggregation_details(reading: &AggregatedProfileValue, sample_unit: &str) -> String {
-    match reading.measure {
+pub fn format_aggregation_details(aggregate: &AggregatedProfileValue, sample_unit: &str) -> String {
+    match aggregate.measure {
         AggregationMethod::Rate => {
             format!(
                 " ({} in {})",
-                format_value(reading.sum as f64, sample_unit),
-                format_count_with_noun(reading.profiles, "profile")
+                format_value(aggregate.sum as f64, sample_unit),
+                format_count_with_noun(aggregate.profiles, "profile")
             )
         }
-        AggregationMethod::Average if is_average_of_several_processes(reading) => {
-            let together = format_aggregated_value(reading.together, &reading.value_unit);
-            format!(" per process ({together} in {} processes together)", (reading.processes * 10.0).round() / 10.0)
+        AggregationMethod::Average if is_average_of_several_processes(aggregate) => {
+            let together = format_aggregated_value(aggregate.together, &aggregate.value_unit);
+            format!(" per process ({together} in {} processes together)", (aggregate.processes * 10.0).round() / 10.0)
         }
         AggregationMethod::Average | AggregationMethod::Sum => String::new(),
     }

@@ -56,7 +56,7 @@ mod tests {
         ] {
             assert_eq!(resolve_profile_types(name, &types), Ok(vec![expected.to_owned()]), "{name}");
         }
-        assert_eq!(resolve_profile_types("space", &types).unwrap_err().len(), 2);
+        assert_eq!(resolve_profile_types("space", &types).unwrap_err().candidates.len(), 2);
         assert_eq!(resolve_profile_types("bananas", &types), Ok(Vec::new()));
         let default = |types: &[String]| resolve_profile_types("", types).ok().map(|types| types.concat());
         assert_eq!(

@@ -29,6 +29,7 @@ pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment,
 pub use self::requests::RequestRateSeries;
 pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
 pub use crate::judge::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason};
+pub use crate::judge::subject::DisplayRate;
 pub use crate::judge::subject::MeasuredResource;
 
 #[cfg(test)]

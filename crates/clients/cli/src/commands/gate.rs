@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
+use flamelake_analysis::compare::BlamedFunction;
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::gate::BenchmarkCheckReport;
 use serde::Serialize;
@@ -152,7 +153,7 @@ impl Gate {
         }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
-        if let Some((function, explanation)) = worst.comparison.find_main_regression_explanation_mut() {
+        if let Some(BlamedFunction { name: function, explanation }) = worst.comparison.find_main_regression_explanation_mut() {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }

@@ -1,6 +1,7 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
 use flamelake_analysis::amount::format_aggregated_value;
+use flamelake_analysis::overview::level::SteadyGrowth;
 use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_change};
 use flamelake_analysis::overview::topic::{
     OWN_CODE_IN_HANDLERS_FILTER, ServiceOverviewTopic, is_lock_wait_measurement,
@@ -68,7 +69,7 @@ pub(super) async fn explain_change(
     let MeasurementOverview { title, total, deviations, .. } = overview;
     let format = |value: f64| format_aggregated_value(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
-    if let Some([first, last]) =
+    if let Some(SteadyGrowth { start_level: first, end_level: last }) =
         detect_steady_growth(&values, &total.value_unit).filter(|_| total.measure == AggregationMethod::Average)
     {
         let (start, end) = source.range();

@@ -95,7 +95,7 @@ impl Querier {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
             }
         }
-        let ids = resolve_profile_types(&name, &stored.ids()).map_err(|kinds| ambiguous(&name, &kinds))?;
+        let ids = resolve_profile_types(&name, &stored.ids()).map_err(|error| ambiguous(&name, &error.candidates))?;
         if ids.is_empty() {
             let kinds = group_types_by_measurement(&stored.ids());
             let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));

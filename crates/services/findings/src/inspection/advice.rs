@@ -14,8 +14,8 @@ impl Inspection<'_> {
         let Some(profiled) = self.read_subject(MeasuredResource::Cpu, HOUR_MS).await? else { return Ok(()) };
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.select_profiles_in(span.truncate_to_last_ms(HOUR_MS));
-        let (cores, _) =
-            MeasuredResource::Cpu.to_display_rate(profiled.fleet.average_resource_usage_in(hour.span).fleet_total());
+        let usage = profiled.fleet.average_resource_usage_in(hour.span);
+        let cores = MeasuredResource::Cpu.to_display_rate(usage.fleet_total()).value;
         let mut wastes = Vec::new();
         if cores >= REPORTABLE_WASTED_CORES_MIN {
             let cpu = self.reader.read_tree(&profiled.profile_type, &hour).await?;

@@ -1,6 +1,7 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState};
+use flamelake_analysis::watch::DisplayRate;
 use flamelake_analysis::watch::{
     CpuOutlierProcess, MeasuredResource, PROCESS_COST_TIME_STEP_MS, find_cpu_outlier_processes,
 };
@@ -42,7 +43,7 @@ impl Inspection<'_> {
             rates,
             basis,
         } = outlier;
-        let (cores, unit) = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
+        let DisplayRate { value: cores, unit } = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
         let is_over = span.until_ms + 2 * PROCESS_COST_TIME_STEP_MS < until_ms;
         let finding = self.new_finding(FindingKind::Outlier, &process, profiled);
         Finding {

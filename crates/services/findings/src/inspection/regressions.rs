@@ -1,6 +1,7 @@
 //! Runs the search for regressions, and turns its results into findings.
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange};
+use flamelake_analysis::watch::DisplayRate;
 use flamelake_analysis::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, Regression, RegressionCause,
     RegressionSearch, RolloutOutcome, TimeSpan,
@@ -149,7 +150,7 @@ impl Inspection<'_> {
                 TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
             let (growth, summary) = regression.growth_and_summary(*subject, total);
-            let (amount, unit) = subject.to_display_rate(growth.additional_cost());
+            let DisplayRate { value: amount, unit } = subject.to_display_rate(growth.additional_cost());
             finding.summary = summary;
             finding.amount = amount;
             finding.unit = unit.to_owned();

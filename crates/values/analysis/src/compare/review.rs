@@ -66,7 +66,7 @@ pub(super) fn prepare_contrast<'a>(
     let side = |side: usize| {
         let reading = [&found.baseline.reading, &found.candidate.reading][side];
         let per_process = match reading.measure == AggregationMethod::Rate && !found.per_profile {
-            true => reading.per_process / subject.to_display_rate(1.0).0,
+            true => reading.per_process / subject.to_display_rate(1.0).value,
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
         let usage = FleetResourceUsage { per_process, processes: reading.processes.max(1.0) };

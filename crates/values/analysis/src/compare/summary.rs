@@ -32,6 +32,15 @@ const PROFILES_FACTOR_MAX: f64 = 100.0;
 /// The summary does not mention relative changes of traffic or cost that are below this fraction.
 pub(super) const WORK_NOTED: f64 = 0.05;
 
+/// The function that the summary of a comparison blames for a proven or suspected regression.
+#[derive(Debug)]
+pub struct BlamedFunction<'a> {
+    /// The name of the function.
+    pub name: &'a str,
+    /// The explanation of the function's growth, to which the caller can add the source line.
+    pub explanation: &'a mut CostGrowthExplanation,
+}
+
 impl CostChangeAtEqualWork {
     /// Formats the change of a function's cost relative to that function's cost in the baseline: `+30 %`, `new` or `gone`.
     pub fn format_relative_change(&self) -> String {
@@ -173,12 +182,14 @@ impl Comparison {
 
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
-    pub fn find_main_regression_explanation_mut(&mut self) -> Option<(&str, &mut CostGrowthExplanation)> {
+    pub fn find_main_regression_explanation_mut(&mut self) -> Option<BlamedFunction<'_>> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
             (Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
             | (_, Some(RegressedFunction { function, explanation: Some(explanation), .. }), _)
-            | (.., Some(SuspectedRegression { function, explanation, .. })) => Some((function.as_str(), explanation)),
+            | (.., Some(SuspectedRegression { function, explanation, .. })) => {
+                Some(BlamedFunction { name: function.as_str(), explanation })
+            }
             _ => None,
         }
     }
@@ -201,10 +212,10 @@ impl Comparison {
         self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(LanguageRuntimeActivity::GarbageCollection))
     }
 
-    /// Adds a note on whether more allocations explain the growth of garbage collection. `allocations` is a comparison of the allocation
+    /// Adds a note on whether more allocations explain the growth of garbage collection. `allocation_comparison` compares the allocation
     /// profiles of the same baseline and candidate.
-    pub fn add_garbage_collection_note(&mut self, allocations: &Self) {
-        let text = match (allocations.total_change, allocations.find_cost_growth_above(WORK_NOTED)) {
+    pub fn add_garbage_collection_note(&mut self, allocation_comparison: &Self) {
+        let text = match (allocation_comparison.total_change, allocation_comparison.find_cost_growth_above(WORK_NOTED)) {
             (None, _) => return,
             (_, Some(ExcessiveCostGrowth { function, growth })) => {
                 let place = function.map(|name| format!(" in {:?}", name.replace('"', "'"))).unwrap_or_default();

@@ -16,6 +16,7 @@ use crate::judge::names::stable_name;
 use crate::judge::own_code::ApplicationFunctions;
 use crate::judge::replaced::Replacements;
 use crate::judge::runtime_work::COLLECTOR;
+use crate::reading::ProfileWeight;
 
 /// Maximum number of time slices into which the baseline's time range is divided. The same limit applies to the candidate's.
 pub const TIME_SLICES_MAX: usize = 32;
@@ -89,8 +90,8 @@ pub(super) fn position(by: SelfOrTotal) -> usize {
 
 impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
-    /// weight beside it. `usual_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
-    pub fn new(baseline_and_candidate: &[Vec<(CallTreeSet, f64)>; 2], usual_value_per_sample: f64) -> Self {
+    /// weight beside it. `typical_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
+    pub fn new(baseline_and_candidate: &[Vec<(CallTreeSet, ProfileWeight)>; 2], typical_value_per_sample: f64) -> Self {
         let mut paths = CallPathUnion::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
@@ -120,7 +121,7 @@ impl ComparisonTable {
         let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
         let call_paths =
-            CallPaths::from_values(usual_value_per_sample, paths.paths(), &stable_names, [&sums[0], &sums[1]]);
+            CallPaths::from_values(typical_value_per_sample, paths.paths(), &stable_names, [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
@@ -205,7 +206,7 @@ impl ComparisonTable {
 
     /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `total_process_uptime_ms` is the total running
     /// time of the processes in the row.
-    pub fn add_row(&mut self, row: TimeSliceOrProcess, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
+    pub fn add_row(&mut self, scope: TimeSliceOrProcess, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
         let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
@@ -222,7 +223,7 @@ impl ComparisonTable {
             for (sums, (_, costs)) in self.add_up(&tested, &values, |_| true).into_iter().zip(&mut self.functions) {
                 (0..2).for_each(|by| costs[by].rows.iter_mut().for_each(|rows| rows.push(sums[by] / sample)));
             }
-            self.rows.push((row, column, total_process_uptime_ms));
+            self.rows.push((scope, column, total_process_uptime_ms));
         }
         self.tested = Some(tested);
     }

@@ -86,9 +86,9 @@ fn describe_too_early(count: usize, noun: &str, ready_ms: Option<i64>) -> Option
 }
 
 impl Release {
-    /// Returns the verdict in GitHub's Markdown. `price_note` states the assumed prices. It comes from the operator's
+    /// Returns the verdict in GitHub's Markdown. `price_footnote` states the assumed prices. It comes from the operator's
     /// configuration, so it is not escaped.
-    pub fn to_markdown(&self, price_note: &str) -> String {
+    pub fn to_markdown(&self, price_footnote: &str) -> String {
         let verdict = match self.verdict {
             ReleaseVerdict::Pending => "waiting for profiles",
             ReleaseVerdict::Pass => "no regression",
@@ -103,7 +103,7 @@ impl Release {
         let is_priced = self.finding.as_ref().is_some_and(|finding| finding.cost_per_year.is_some());
         let compared = (!self.previous_version.is_empty())
             .then(|| format!("Compared with {}.", format_code(&self.previous_version)));
-        let footer: Vec<String> = compared.into_iter().chain(is_priced.then(|| price_note.to_owned())).collect();
+        let footer: Vec<String> = compared.into_iter().chain(is_priced.then(|| price_footnote.to_owned())).collect();
         blocks.extend((!footer.is_empty()).then(|| footer.join(" ")));
         blocks.join("\n\n") + "\n"
     }

@@ -80,8 +80,8 @@ pub(crate) fn describe_indirect_growth(amount: &str) -> String {
 
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.
 pub(crate) fn format_rate(subject: MeasuredResource, per_second: f64) -> String {
-    let (amount, unit) = subject.to_display_rate(per_second);
-    format_aggregated_value(amount, unit)
+    let rate = subject.to_display_rate(per_second);
+    format_aggregated_value(rate.value, rate.unit)
 }
 
 /// Returns a sentence saying that the request handler `handler` and all its callees grew evenly by `fraction`, which can mean more requests

@@ -25,6 +25,15 @@ pub enum MeasuredResource {
     LeakedGoroutines,
 }
 
+/// A cost per second in the unit that users see.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct DisplayRate {
+    /// The rate, in `unit`.
+    pub value: f64,
+    /// `cores`, `seconds/s` or `bytes/s`.
+    pub unit: &'static str,
+}
+
 impl MeasuredResource {
     /// The measurements in which a release is checked for regressions, the most important first.
     pub const CHECKED_FOR_REGRESSIONS: [Self; 3] = [Self::Cpu, Self::Wall, Self::Allocations];
@@ -48,13 +57,12 @@ impl MeasuredResource {
         }
     }
 
-    /// Converts a cost in the profile's unit per second to its display unit, for example CPU nanoseconds per second to cores. Returns the
-    /// value and the unit.
-    pub fn to_display_rate(self, cost_per_second: f64) -> (f64, &'static str) {
+    /// Converts a cost in the profile's unit per second to its display unit, for example CPU nanoseconds per second to cores.
+    pub fn to_display_rate(self, nanoseconds_or_bytes_per_second: f64) -> DisplayRate {
         match self {
-            Self::Cpu => (cost_per_second / 1e9, "cores"),
-            Self::Wall => (cost_per_second / 1e9, "seconds/s"),
-            _ => (cost_per_second, "bytes/s"),
+            Self::Cpu => DisplayRate { value: nanoseconds_or_bytes_per_second / 1e9, unit: "cores" },
+            Self::Wall => DisplayRate { value: nanoseconds_or_bytes_per_second / 1e9, unit: "seconds/s" },
+            _ => DisplayRate { value: nanoseconds_or_bytes_per_second, unit: "bytes/s" },
         }
     }
 

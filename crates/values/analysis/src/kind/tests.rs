@@ -43,7 +43,7 @@ fn owned(types: &[&str]) -> Vec<String> {
 }
 
 fn resolve(name: &str, types: &[&str]) -> Result<Vec<String>, Vec<String>> {
-    resolve_profile_types(name, &owned(types)).map_err(|kinds| kinds.into_iter().map(|kind| kind.name).collect())
+    resolve_profile_types(name, &owned(types)).map_err(|error| error.candidates.into_iter().map(|kind| kind.name).collect())
 }
 
 #[test]

@@ -4,6 +4,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::reading::TimedValue;
+
 /// Minimum number of values from which a usual level is computed.
 const VALUES_MIN: usize = 4;
 /// Thresholds for an unusual value in a time series. The value must differ from the usual level by more than the fraction `PART_MIN` of
@@ -42,10 +44,10 @@ pub struct TimeSeriesMedianAndSpread {
     spread: f64,
 }
 
-/// Returns the smallest change of a value that is worth reporting to an on-call engineer. `unit` is the value's unit, such as `cores` or
-/// `bytes/s`.
-pub fn min_reportable_change(unit: &str) -> f64 {
-    match unit {
+/// Returns the smallest change of a value that is worth reporting to an on-call engineer. The change is absolute, and in `value_unit`,
+/// such as `cores` or `bytes/s`.
+pub fn min_reportable_change(value_unit: &str) -> f64 {
+    match value_unit {
         "cores" => 0.01,
         "seconds/s" => 0.1,
         "bytes/s" => f64::from(1 << 20),
@@ -72,11 +74,11 @@ impl TimeSeriesMedianAndSpread {
     /// time step and the value in that step.
     pub fn find_deviations(
         self,
-        points: &[(i64, f64)],
+        points: &[TimedValue],
         step_ms: i64,
-        unit: &str,
+        value_unit: &str,
     ) -> Vec<DeviationFromTimeSeriesMedian> {
-        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change(unit));
+        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change(value_unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
         let mut found = Vec::new();
         for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
@@ -99,15 +101,24 @@ impl TimeSeriesMedianAndSpread {
     }
 }
 
-/// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. If so, returns
-/// the medians of the first and the last quarter.
-pub fn detect_steady_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
+/// The levels between which a time series grew steadily.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct SteadyGrowth {
+    /// The median of the first quarter of the series.
+    pub start_level: f64,
+    /// The median of the last quarter of the series.
+    pub end_level: f64,
+}
+
+/// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter.
+/// `value_unit`, such as `bytes`, decides how much growth is worth reporting.
+pub fn detect_steady_growth(values: &[f64], value_unit: &str) -> Option<SteadyGrowth> {
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
     let growth = quarters[3] - quarters[0];
-    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_change(unit));
+    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_change(value_unit));
     let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
-    (is_large && is_steady).then_some([quarters[0], quarters[3]])
+    (is_large && is_steady).then_some(SteadyGrowth { start_level: quarters[0], end_level: quarters[3] })
 }
 
 #[cfg(test)]
@@ -135,7 +146,7 @@ mod tests {
     fn only_a_steady_rise_is_growth() {
         let of =
             |value: fn(f64) -> f64| detect_steady_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
-        assert_eq!(of(|at| 20.0 + at), Some([25.0, 55.0]));
+        assert_eq!(of(|at| 20.0 + at), Some(SteadyGrowth { start_level: 25.0, end_level: 55.0 }));
         assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
         assert_eq!(of(|at| 1000.0 + at), None);
     }

@@ -29,7 +29,7 @@ const PORTIONS_MAX: usize = 16;
 const FIXED_ONE: f64 = (1_u64 << 40) as f64;
 
 /// A time in Unix milliseconds, and the value at that time.
-type TimedValue = (i64, f64);
+pub type TimedValue = (i64, f64);
 
 /// The sliding time windows of a rate query, such as the `[5m]` of PromQL's `rate`, with the weights of the profiles in them.
 ///
@@ -65,9 +65,9 @@ impl RateWindows {
     /// its bucket. Returns the end and the total of each window that has received a value.
     pub fn total_per_window<'a>(
         &self,
-        bucket_sums: impl Iterator<Item = (&'a TimeBucketWeights, (i64, f64))>,
-    ) -> Vec<(i64, f64)> {
-        self.windows.amounts(bucket_sums)
+        weights_and_bucket_sums: impl Iterator<Item = (&'a TimeBucketWeights, TimedValue)>,
+    ) -> Vec<TimedValue> {
+        self.windows.amounts(weights_and_bucket_sums)
     }
 }
 
