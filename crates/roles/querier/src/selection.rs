@@ -17,6 +17,7 @@ use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, Ti
 use flamelake_analysis::report::ScaledFlameGraph;
 use flamelake_analysis::step_costs::CostsByTimeStep;
 use flamelake_analysis::totals::IncludedSamples;
+use flamelake_analysis::weighted_tree::IntegerWeights;
 use flamelake_analysis::weighted_tree::{
     WeightedTree, scale_down_for_javascript, to_integer_weights_and_scale, tree_view_to_flame_graph,
 };
@@ -326,7 +327,9 @@ impl<'a> ResolvedSelection<'a> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
         // addition. `scale` converts the result back.
-        let Some((weights, scale)) = to_integer_weights_and_scale(&factors, sum) else { return Ok(None) };
+        let Some(IntegerWeights { weights, scale }) = to_integer_weights_and_scale(&factors, sum) else {
+            return Ok(None);
+        };
         let side = self
             .groups
             .iter()

@@ -255,7 +255,7 @@ fn own_code_is_named_and_the_library_explains_it() {
         let deploy = Deploy { weight: 10.0, ..Deploy::cut(fault, [MINUTES; 2], 8, 0) };
         let findings = deploy.watch();
         let [finding] = &findings[..] else { panic!("{fault} must have one finding: {findings:?}") };
-        let (_, text) = finding.growth_and_summary(MeasuredResource::Cpu, 0.0);
+        let text = finding.growth_and_summary(MeasuredResource::Cpu, 0.0).summary;
         assert!(text.starts_with(function) && text.contains("for all pods") && text.contains(library), "{text}");
         assert!(
             finding.basis.starts_with("Measured per pod: ") && finding.basis.ends_with("with 2 pods."),

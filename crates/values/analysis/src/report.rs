@@ -181,10 +181,13 @@ pub struct CostWithShareOfTotal {
 }
 
 impl CostWithShareOfTotal {
-    /// Creates the cost of one part of the profiles, such as a function. Its share and its unit are derived from `total_of_all_profiles`.
-    pub fn new(sum: i64, value: f64, total_of_all_profiles: &AggregatedProfileValue) -> Self {
-        let share = if total_of_all_profiles.value == 0.0 { 0.0 } else { value / total_of_all_profiles.value };
-        Self { sum, value, share, text: format_aggregated_value(value, &total_of_all_profiles.value_unit), cost: None }
+    /// Creates the cost of one part of the profiles, such as a function. `sample_sum` is the sum of its stored sample values, and
+    /// `aggregated_value` is its rate, average or sum. Its share and its unit are derived from `total_of_all_profiles`.
+    pub fn new(sample_sum: i64, aggregated_value: f64, total_of_all_profiles: &AggregatedProfileValue) -> Self {
+        let total = total_of_all_profiles.value;
+        let share = if total == 0.0 { 0.0 } else { aggregated_value / total };
+        let text = format_aggregated_value(aggregated_value, &total_of_all_profiles.value_unit);
+        Self { sum: sample_sum, value: aggregated_value, share, text, cost: None }
     }
 }
 

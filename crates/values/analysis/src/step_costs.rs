@@ -38,15 +38,15 @@ impl CostsByTimeStep {
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
 
-    /// Adds a query result, `function_series`, after multiplying its values by `weight`. All profiles in `function_series` must have that
-    /// same weight.
-    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, weight: f64) {
+    /// Adds a query result, `function_series`, after multiplying its values by `profile_weight`, the factor that converts them to a rate or
+    /// an average. All profiles in `function_series` must have that same weight.
+    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, profile_weight: f64) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
         for totals in function_series.totals {
             let group = self.groups.entry(totals.group).or_default();
             for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
-                let cost = SampleCost::from_sample_sum_and_multiplier(point.value, weight);
+                let cost = SampleCost::from_sample_sum_and_multiplier(point.value, profile_weight);
                 self.all[step] += cost;
                 *group.entry(step).or_default() += cost;
             }
@@ -57,7 +57,7 @@ impl CostsByTimeStep {
                 .entry(series.function)
                 .or_insert_with(|| vec![SelfAndTotalCost::default(); self.all.len()]);
             for (step, point) in series.points.iter().map(|point| (index(point.timestamp), point)) {
-                costs[step] += SelfAndTotalCost::from_function_point(point, weight);
+                costs[step] += SelfAndTotalCost::from_function_point(point, profile_weight);
             }
         }
     }
@@ -79,14 +79,14 @@ impl CostsByTimeStep {
     }
 
     /// Returns the cost in each time step of the samples whose group-by labels have the values in `group`. With `None`, all samples count.
-    pub fn by_step(&self, group: Option<&GroupByValues>) -> Vec<SampleCost> {
+    pub(crate) fn by_step(&self, group: Option<&GroupByValues>) -> Vec<SampleCost> {
         let Some(group) = group else { return self.all.clone() };
         let costs = self.groups.get(group);
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Fills in the self and total time series of the function in `row`. Each point is the value of `series_of_all_profiles`, which covers
-    /// all selected profiles, times the function's share of the samples. If `should_include_sample_sums` is true, `row.total_sums` is
+    /// Fills in the self and total time series of the function in `row`. Each point is the value of `overall_value_per_step`, which covers
+    /// all selected profiles, times the function's share of the samples. If `should_fill_total_sums` is true, `row.total_sums` is
     /// filled in too.
     ///
     /// The share is computed over a moving window of `smoothing_window_steps` time steps. See
@@ -94,24 +94,24 @@ impl CostsByTimeStep {
     pub fn write_time_series_into_row(
         &self,
         row: &mut FunctionRow,
-        series_of_all_profiles: &[Option<f64>],
-        should_include_sample_sums: bool,
+        overall_value_per_step: &[Option<f64>],
+        should_fill_total_sums: bool,
         smoothing_window_steps: usize,
     ) {
         let zeros = || vec![SelfAndTotalCost::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
         let all = add_rounds(self.all.iter().copied(), smoothing_window_steps);
         row.self_series = scale_series_by_share(
-            series_of_all_profiles,
+            overall_value_per_step,
             add_rounds(costs.iter().map(|costs| costs.own), smoothing_window_steps).into_iter(),
             &all,
         );
         row.total_series = scale_series_by_share(
-            series_of_all_profiles,
+            overall_value_per_step,
             add_rounds(costs.iter().map(|costs| costs.total), smoothing_window_steps).into_iter(),
             &all,
         );
-        if should_include_sample_sums {
+        if should_fill_total_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
         }

@@ -70,26 +70,26 @@ impl FilteredProfileAggregates {
         groups.into_iter().zip(shares).map(row).collect()
     }
 
-    /// Returns the rate, average or sum in each time step of the chart. `group` selects the samples by the values of their group-by labels.
-    /// With `None`, all groups count.
-    pub fn chart_values_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<f64>> {
-        let series = group
+    /// Returns the rate, average or sum in each time step of the chart. `group_filter` selects the samples by the values of their group-by
+    /// labels. With `None`, all groups count.
+    pub fn chart_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<Option<f64>> {
+        let series = group_filter
             .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         match &self.samples {
             IncludedSamples::All => series,
             IncludedSamples::Stacks { kept, all } => {
-                scale_series_by_share(&series, kept.by_step(group).into_iter(), &all.by_step(group))
+                scale_series_by_share(&series, kept.by_step(group_filter).into_iter(), &all.by_step(group_filter))
             }
             IncludedSamples::Spans { .. } => {
-                self.sample_sums_by_time_step(group).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect()
+                self.sample_sums_by_time_step(group_filter).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect()
             }
         }
     }
 
-    /// Returns the sum of the stored sample values in each time step of the chart. `group` selects the samples by the values of their
+    /// Returns the sum of the stored sample values in each time step of the chart. `group_filter` selects the samples by the values of their
     /// group-by labels. With `None`, all groups count.
-    pub fn sample_sums_by_time_step(&self, group: Option<&GroupByValues>) -> Vec<Option<i64>> {
-        let sums = group.map_or_else(
+    pub fn sample_sums_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<Option<i64>> {
+        let sums = group_filter.map_or_else(
             || self.readings.ungrouped_sample_sums_by_step(),
             |group| self.readings.sample_sum_series_for_group(group),
         );
@@ -97,7 +97,7 @@ impl FilteredProfileAggregates {
             return sums;
         };
         let restrict = |(sum, kept): (Option<i64>, SampleCost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
-        sums.into_iter().zip(kept.by_step(group)).map(restrict).collect()
+        sums.into_iter().zip(kept.by_step(group_filter)).map(restrict).collect()
     }
 
     /// Returns the caveats about the rate or average, such as gaps in the profiles. A query for certain spans or traces returns plain sums,

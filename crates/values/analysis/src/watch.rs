@@ -16,15 +16,18 @@ mod uptime;
 mod leak;
 mod outlier;
 
+pub use self::fleet::IntervalIndex;
 pub use self::fleet::{
     DeployedVersion, PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection,
     ReadCallTreeFn, ServiceProcesses, TimeSpan, environment_name_from_labels,
 };
+pub use self::leak::{InsufficientHistoryError, LeakCandidateSnapshots, UsageByInterval};
 pub use self::leak::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, ResourceLeak,
     list_leak_candidates,
 };
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
+pub use self::regression::RegressionImpact;
 pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 pub use self::requests::RequestRateSeries;
 pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};

@@ -106,26 +106,32 @@ pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledFlameG
     ScaledFlameGraph { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
 }
 
-/// Converts fractional weights to integers in the same proportions. Also returns the scale: each integer times the scale gives the original
-/// weight. The integers are small enough to multiply values up to `largest_value_to_multiply` without overflow. Returns `None` if rounding
-/// would then change a weight by more than 0.05 %.
-pub fn to_integer_weights_and_scale(
-    fractional_weights: &[f64],
-    largest_value_to_multiply: i64,
-) -> Option<(Vec<i64>, f64)> {
+/// Fractional weights, expressed as integer multiples of a common unit.
+#[derive(Clone, Debug, PartialEq)]
+pub struct IntegerWeights {
+    /// The integers, in the order of the fractional weights.
+    pub weights: Vec<i64>,
+    /// The factor that converts an integer back to its fractional weight.
+    pub scale: f64,
+}
+
+/// Converts fractional weights to integers in the same proportions. The integers are small enough to multiply values up to `sample_sum_max`
+/// without overflow. Returns `None` if rounding would then change a weight by more than 0.05 %.
+pub fn to_integer_weights_and_scale(fractional_weights: &[f64], sample_sum_max: i64) -> Option<IntegerWeights> {
     if let [only] = fractional_weights {
-        return Some((vec![1], *only));
+        return Some(IntegerWeights { weights: vec![1], scale: *only });
     }
-    let scale = fractional_weights.iter().copied().reduce(f64::max)? * largest_value_to_multiply.max(1) as f64
+    let scale = fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64
         / (i64::MAX / 4) as f64;
     let weight =
         |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
-    Some((fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale))
+    Some(IntegerWeights { weights: fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale })
 }
 
 /// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges
 /// instead of the bar's width. Rounding then cannot push a bar outside its parent.
-pub fn scale_down_for_javascript(ScaledFlameGraph { mut flamebearer, scale }: ScaledFlameGraph) -> ScaledFlameGraph {
+pub fn scale_down_for_javascript(flame_graph: ScaledFlameGraph) -> ScaledFlameGraph {
+    let ScaledFlameGraph { mut flamebearer, scale } = flame_graph;
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
     flamebearer.num_ticks /= divisor;
     flamebearer.max_self = 0;

@@ -27,18 +27,18 @@ use self::wire::{Export, Profile};
 pub use self::wire::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
 use crate::DecodedRequestBody;
 
-/// Decodes all profiles of an OTLP request. `declares_newest_schema` is true if a header of the request declares the newest version of the
-/// OTLP profiles schema.
+/// Decodes all profiles of an OTLP request. `force_schema_v1_10` is true if a header of the request declares the newest version of the
+/// OTLP profiles schema, 1.10. Otherwise the version is inferred from the request.
 ///
 /// # Errors
 /// `invalid_argument` with the cause. A request is refused as a whole.
 pub fn decode_export_request(
     request: &UndecodedExportRequest,
-    declares_newest_schema: bool,
+    force_schema_v1_10: bool,
     now_ns: i64,
     budget: &impl MemoryBudget,
 ) -> Result<DecodedRequestBody, StatusError> {
-    read(request, declares_newest_schema, budget)
+    read(request, force_schema_v1_10, budget)
         .and_then(|export| convert::series(&export, now_ns))
         .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
 }

@@ -27,6 +27,9 @@ pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type GroupByValues = Vec<Option<String>>;
 
+/// An index into the list `summaries` of a [`PushSummariesOfProcess`].
+pub type SummaryIndex = u32;
+
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
 pub struct PushSummariesQuery {
@@ -68,12 +71,12 @@ pub struct ConsecutivePushesSummary {
 impl ConsecutivePushesSummary {
     /// Creates the summary of a single push. A duration of 0 or less is treated as unknown.
     #[inline]
-    pub fn from_push(time_ms: i64, duration_ns: i64) -> Self {
+    pub fn from_push(start_ms: i64, duration_ns: i64) -> Self {
         let duration_ns = duration_ns.max(0);
-        let end_ms = time_ms.saturating_add(duration_ns / 1_000_000);
+        let end_ms = start_ms.saturating_add(duration_ns / 1_000_000);
         Self {
-            first_ms: time_ms,
-            last_ms: time_ms,
+            first_ms: start_ms,
+            last_ms: start_ms,
             end_ms,
             pushes: 1,
             timed_pushes: u64::from(duration_ns > 0),
@@ -121,6 +124,8 @@ pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, push: Consecutive
 }
 
 /// Returns the index of the summary that includes the push at `push_time_ms`. The summaries must already be sorted and merged.
+///
+/// The result is the last summary that begins at or before that time, or 0 if there is no such summary.
 pub fn index_of_summary_containing(summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
     summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
 }
@@ -133,14 +138,14 @@ pub struct SampleSumsOfLabelGroup {
     pub group: GroupByValues,
     /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
     /// the process's list `summaries`. Sums wrap on overflow. A run has no pair if its pushes have no selected series in this group.
-    pub sums: Vec<(u32, i64)>,
+    pub sums: Vec<(SummaryIndex, i64)>,
 }
 
 impl SampleSumsOfLabelGroup {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn merge_sums_by_summary_index(sums: &mut Vec<(u32, i64)>) {
-        sums.sort_by_key(|(summary, _)| *summary);
-        sums.dedup_by(|next, sum| {
+    pub fn merge_sums_by_summary_index(indexes_and_sums: &mut Vec<(SummaryIndex, i64)>) {
+        indexes_and_sums.sort_by_key(|(summary, _)| *summary);
+        indexes_and_sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
             if is_same {
                 sum.1 = sum.1.wrapping_add(next.1);
@@ -207,7 +212,7 @@ pub struct PushSummaries {
 
 impl PushSummaries {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
-    pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(u32, i64)>();
+    pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(SummaryIndex, i64)>();
 
     /// Creates an empty result.
     pub fn new(bucket_width_ms: i64) -> Self {
@@ -220,19 +225,19 @@ impl PushSummaries {
     }
 
     /// Merges another partial result. The order of the parts does not matter.
-    pub fn merge(&mut self, partial_result: Self) {
-        self.new_sample_labels.merge(partial_result.new_sample_labels);
+    pub fn merge(&mut self, other: Self) {
+        self.new_sample_labels.merge(other.new_sample_labels);
         if !self.new_sample_labels.is_empty() {
             self.has_states = false;
             self.processes = Vec::new();
             return;
         }
-        self.has_states |= partial_result.has_states;
+        self.has_states |= other.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
         let by_labels = |left: &PushSummariesOfProcess, right: &PushSummariesOfProcess| left.labels.cmp(&right.labels);
-        self.processes = merge_sorted(processes, partial_result.processes, by_labels, |process, other| {
-            process.merge(other, cell_ms);
+        self.processes = merge_sorted(processes, other.processes, by_labels, |process, same_process| {
+            process.merge(same_process, cell_ms);
             true
         });
     }

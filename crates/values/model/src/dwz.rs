@@ -27,10 +27,11 @@ impl SupplementaryDebugFileLink {
     }
 }
 
-/// Returns the id by which other files refer to a supplementary file.
-pub fn dwz_supplement_file_id(debug_sup_section: Option<&[u8]>, build_id: Option<&[u8]>) -> Option<String> {
+/// Returns the id by which other files refer to a supplementary file, in lower-case hex. Both arguments come from the supplementary file
+/// itself. The id is the checksum in its `.debug_sup` section, or else its build id.
+pub fn dwz_supplement_file_id(debug_sup_section: Option<&[u8]>, own_build_id: Option<&[u8]>) -> Option<String> {
     let own = debug_sup_section.and_then(read_debug_sup).filter(|(is_supplement, _)| *is_supplement);
-    own.map(|(_, link)| link.id).or_else(|| build_id.map(hex::encode))
+    own.map(|(_, link)| link.id).or_else(|| own_build_id.map(hex::encode))
 }
 
 /// Parses a `.debug_sup` section: a version, an is-supplementary flag, a path, and a length-prefixed checksum (DWARF 5, section 7.3.6).

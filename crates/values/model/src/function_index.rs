@@ -60,6 +60,9 @@ impl FunctionOccurrence {
     }
 }
 
+/// The occurrences of one function, by service name.
+pub type OccurrencesByService = BTreeMap<String, FunctionOccurrence>;
+
 /// The result of a function search: for each function name, the services in which it occurs.
 ///
 /// The result keeps the names that come first alphabetically, up to its limit on functions. A second limit applies to the number of
@@ -69,7 +72,7 @@ impl FunctionOccurrence {
 /// partial results. Only the final result can be rejected as too large.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionSearchResult {
-    functions: BTreeMap<String, BTreeMap<String, FunctionOccurrence>>,
+    functions: BTreeMap<String, OccurrencesByService>,
     limit: usize,
     /// Number of (function, service) pairs.
     places: usize,
@@ -90,7 +93,7 @@ impl FunctionSearchResult {
     }
 
     /// The functions by name, each with its occurrences by service.
-    pub fn functions(&self) -> &BTreeMap<String, BTreeMap<String, FunctionOccurrence>> {
+    pub fn functions(&self) -> &BTreeMap<String, OccurrencesByService> {
         &self.functions
     }
 
@@ -101,9 +104,9 @@ impl FunctionSearchResult {
 
     /// Whether a function with this name may be added to the search result. A full result rejects names that sort after all those it has. A
     /// rejection also sets the field `more`, which reports that the result is truncated.
-    pub fn check_room_or_mark_truncated(&mut self, name: &str) -> bool {
+    pub fn check_room_or_mark_truncated(&mut self, function_name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
-        let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < name);
+        let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < function_name);
         self.more |= is_beyond;
         !is_beyond
     }

@@ -8,6 +8,9 @@ use std::ops::Range;
 
 use crate::StatusError;
 
+/// A function's self value, followed by its total, which includes its callees.
+pub type SelfAndTotal = [i64; 2];
+
 /// A table with the self value and the total of each function. Both sums wrap on overflow. A function whose sums are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SelfAndTotalByFunction {
@@ -15,13 +18,13 @@ pub struct SelfAndTotalByFunction {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
-    sums: Vec<[i64; 2]>,
+    sums: Vec<SelfAndTotal>,
 }
 
 impl SelfAndTotalByFunction {
     /// Builds a table from rows that another process sent. Fails with `internal` unless the names are strictly ascending.
-    pub fn new<'a>(names_with_self_and_total: impl Iterator<Item = (&'a str, [i64; 2])>) -> Result<Self, StatusError> {
-        let table = Self::from_sorted(names_with_self_and_total);
+    pub fn new<'a>(rows_sorted_by_name: impl Iterator<Item = (&'a str, SelfAndTotal)>) -> Result<Self, StatusError> {
+        let table = Self::from_sorted(rows_sorted_by_name);
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
             true => Ok(table),
             false => Err(StatusError::internal(
@@ -30,13 +33,13 @@ impl SelfAndTotalByFunction {
         }
     }
 
-    pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, [i64; 2])>) -> Self {
+    pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotal)>) -> Self {
         let mut table = Self::default();
         rows.for_each(|(name, sums)| table.push(name, sums));
         table
     }
 
-    fn push(&mut self, name: &str, sums: [i64; 2]) {
+    fn push(&mut self, name: &str, sums: SelfAndTotal) {
         if sums != [0; 2] {
             self.text.push_str(name);
             self.ends.push(self.text.len());
@@ -60,11 +63,11 @@ impl SelfAndTotalByFunction {
     }
 
     /// Lists the functions in the order of their names, each with its self value and its total.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, [i64; 2])> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, SelfAndTotal)> {
         (0..self.len()).map(|at| self.row(at))
     }
 
-    fn row(&self, index: usize) -> (&str, [i64; 2]) {
+    fn row(&self, index: usize) -> (&str, SelfAndTotal) {
         (self.name(index), self.sums[index])
     }
 
@@ -134,7 +137,7 @@ impl SelfAndTotalByFunction {
     }
 }
 
-fn add(one: [i64; 2], other: [i64; 2]) -> [i64; 2] {
+fn add(one: SelfAndTotal, other: SelfAndTotal) -> SelfAndTotal {
     [one[0].wrapping_add(other[0]), one[1].wrapping_add(other[1])]
 }
 

@@ -68,10 +68,10 @@ pub struct HeatmapDot {
 
 impl HeatmapDot {
     /// Adds the value that another partial result has for the same profile or span.
-    pub fn add(&mut self, same_dot_from_other_result: &Self) {
-        self.value = self.value.wrapping_add(same_dot_from_other_result.value);
-        if self.labels != same_dot_from_other_result.labels {
-            self.labels = self.labels.intersection(&same_dot_from_other_result.labels);
+    pub fn add(&mut self, other: &Self) {
+        self.value = self.value.wrapping_add(other.value);
+        if self.labels != other.labels {
+            self.labels = self.labels.intersection(&other.labels);
         }
     }
 }

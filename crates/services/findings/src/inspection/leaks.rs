@@ -1,6 +1,7 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
+use flamelake_analysis::watch::LeakCandidateSnapshots;
 use flamelake_analysis::watch::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, MeasuredResource,
     ProfileSelection, ResourceLeak, list_leak_candidates,
@@ -80,7 +81,7 @@ impl Inspection<'_> {
         let subject = profiled.subject;
         let plan = match run_blocking(move || LeakCheckPlan::new(&fleet, subject)).await? {
             Ok(plan) => plan,
-            Err(coverage) => return Ok(coverage),
+            Err(reason) => return Ok(reason.into()),
         };
         let mut probes = Vec::new();
         for snapshots in &plan.probes {
@@ -88,7 +89,8 @@ impl Inspection<'_> {
             for (own, (part, pushes)) in sites.iter_mut().zip(snapshots) {
                 *own = self.read_sites(profiled, part, *pushes).await?;
             }
-            probes.push(sites);
+            let [start, middle, end] = sites;
+            probes.push(LeakCandidateSnapshots { start, middle, end });
         }
         let known = self.known_leaks(profiled, plan.window.until_ms);
         let mut functions = plan.choose_leak_suspects(&probes);

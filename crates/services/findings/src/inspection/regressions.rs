@@ -2,6 +2,7 @@
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange};
 use flamelake_analysis::watch::DisplayRate;
+use flamelake_analysis::watch::RegressionImpact;
 use flamelake_analysis::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, Regression, RegressionCause,
     RegressionSearch, RolloutOutcome, TimeSpan,
@@ -149,7 +150,7 @@ impl Inspection<'_> {
             let total = fleet.mean_cost_rate_including_pauses(
                 TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
-            let (growth, summary) = regression.growth_and_summary(*subject, total);
+            let RegressionImpact { growth, summary } = regression.growth_and_summary(*subject, total);
             let DisplayRate { value: amount, unit } = subject.to_display_rate(growth.additional_cost());
             finding.summary = summary;
             finding.amount = amount;

@@ -22,6 +22,9 @@ pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
+/// Identifies a ten-minute interval. It is the interval's start in Unix milliseconds, divided by [`PROCESS_COST_TIME_STEP_MS`].
+pub type IntervalIndex = i64;
+
 /// A time range in Unix milliseconds. The end is exclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TimeSpan {
@@ -78,7 +81,7 @@ pub struct ProfileSelection {
 
 impl ProfileSelection {
     /// Selects all frames of the profiles that `selector` matches within `span`.
-    pub fn new(selector: Selector, span: TimeSpan) -> Self {
+    pub(crate) fn new(selector: Selector, span: TimeSpan) -> Self {
         Self { selector, span, is_own_only: false }
     }
 
@@ -105,7 +108,7 @@ pub struct ProcessUsagePoint {
 }
 
 impl ProcessUsagePoint {
-    pub(super) fn cell(&self) -> i64 {
+    pub(super) fn cell(&self) -> IntervalIndex {
         self.span.from_ms.div_euclid(PROCESS_COST_TIME_STEP_MS)
     }
 }
@@ -158,27 +161,27 @@ pub struct ServiceProcesses {
 }
 
 impl ServiceProcesses {
-    /// Creates the set of processes, leaving out those without profiles. The first of `version_labels` that any process has becomes the
+    /// Creates the set of processes, leaving out those without profiles. The first of `version_label_names` that any process has becomes the
     /// label that identifies versions.
-    pub fn new(selector: Selector, mut processes: Vec<ProcessUsageHistory>, version_labels: &[String]) -> Self {
+    pub fn new(selector: Selector, mut processes: Vec<ProcessUsageHistory>, version_label_names: &[String]) -> Self {
         processes.retain(|process| !process.points.is_empty());
         let is_used = |name: &&String| processes.iter().any(|process| process.labels.get(name).is_some());
-        Self { selector, version_label: version_labels.iter().find(is_used).cloned().unwrap_or_default(), processes }
+        Self { selector, version_label: version_label_names.iter().find(is_used).cloned().unwrap_or_default(), processes }
     }
 
-    /// Like [`new`](Self::new), but takes the processes from `readings`, which must summarise pushes in intervals of [`PROCESS_COST_TIME_STEP_MS`].
-    /// `is_snapshot_type` is true for snapshot values such as memory in use.
+    /// Like [`new`](Self::new), but takes the processes from `profile_values`, which must summarise pushes in intervals of
+    /// [`PROCESS_COST_TIME_STEP_MS`]. `is_gauge` is true for snapshot values such as memory in use.
     pub fn from_profile_values(
         selector: Selector,
-        readings: &AggregatedProfileValues,
-        is_snapshot_type: bool,
-        version_labels: &[String],
+        profile_values: &AggregatedProfileValues,
+        is_gauge: bool,
+        version_label_names: &[String],
     ) -> Self {
-        let processes = readings.processes().iter().map(|process| ProcessUsageHistory {
+        let processes = profile_values.processes().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
-            points: to_points(&process.periods, is_snapshot_type),
+            points: to_points(&process.periods, is_gauge),
         });
-        Self::new(selector, processes.collect(), version_labels)
+        Self::new(selector, processes.collect(), version_label_names)
     }
 
     /// Returns the span from the start of the first profile to the end of the last, or `None` if there are no profiles.
@@ -187,7 +190,7 @@ impl ServiceProcesses {
     }
 
     /// Returns the value of the process's version label, or an empty string if it has no such label.
-    pub fn version_of<'a>(&self, process: &'a ProcessUsageHistory) -> &'a str {
+    pub(crate) fn version_of<'a>(&self, process: &'a ProcessUsageHistory) -> &'a str {
         process.labels.value_or_empty(&self.version_label)
     }
 

@@ -14,6 +14,7 @@ use flamelake_model::top_k::PartialCallTree;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
+use super::fleet::IntervalIndex;
 use super::fleet::{
     PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, TimeSpan,
     count_covered_ms, name_of,
@@ -64,6 +65,21 @@ pub struct LeakCandidate {
     /// The bytes or goroutines in all stacks that contain `function`, averaged over the pushed profiles.
     total: f64,
 }
+
+/// The functions that hold memory or goroutines at three times between two restarts of a process. Each list is a result of
+/// [`list_leak_candidates`].
+#[derive(Clone, Debug)]
+pub struct LeakCandidateSnapshots {
+    /// The functions near the start of the period.
+    pub start: Vec<LeakCandidate>,
+    /// The functions in the middle of the period.
+    pub middle: Vec<LeakCandidate>,
+    /// The functions near the end of the period.
+    pub end: Vec<LeakCandidate>,
+}
+
+/// The bytes or goroutines that one function holds in one process, added up over the pushes in each ten-minute interval.
+pub type UsageByInterval = BTreeMap<IntervalIndex, f64>;
 
 /// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `push_count`.
 ///
@@ -173,6 +189,27 @@ pub enum LeakDetectionSensitivity {
     All,
 }
 
+/// Why a service's profiles are not sufficient for a leak check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InsufficientHistoryError {
+    /// No process ran for 90 minutes without a restart.
+    ShortUptimes,
+    /// The service has less than four hours of profiles.
+    TooEarly {
+        /// When the service will have four hours of profiles, in Unix milliseconds.
+        ready_at_ms: i64,
+    },
+}
+
+impl From<InsufficientHistoryError> for LeakDetectionSensitivity {
+    fn from(error: InsufficientHistoryError) -> Self {
+        match error {
+            InsufficientHistoryError::ShortUptimes => Self::ShortLives,
+            InsufficientHistoryError::TooEarly { ready_at_ms } => Self::TooEarly(ready_at_ms),
+        }
+    }
+}
+
 /// The profiles that must be read to check a service for leaks.
 #[derive(Debug)]
 pub struct LeakCheckPlan {
@@ -196,10 +233,10 @@ pub struct LeakCheckPlan {
 
 impl LeakCheckPlan {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
-    pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, LeakDetectionSensitivity> {
-        let window = service.span().ok_or(LeakDetectionSensitivity::ShortLives)?.truncate_to_last_ms(LEAK_WINDOW_MS);
+    pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, InsufficientHistoryError> {
+        let window = service.span().ok_or(InsufficientHistoryError::ShortUptimes)?.truncate_to_last_ms(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
-            return Err(LeakDetectionSensitivity::TooEarly(window.from_ms + STEEP_MIN_MS));
+            return Err(InsufficientHistoryError::TooEarly { ready_at_ms: window.from_ms + STEEP_MIN_MS });
         }
         let process_labels = service.distinguishing_label_names();
         let mut fleet = service.clone();
@@ -224,7 +261,7 @@ impl LeakCheckPlan {
         // show a leak from a new release. Among those, prefer the largest growth in usage.
         uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
         plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
-        if plan.probes.is_empty() { Err(LeakDetectionSensitivity::ShortLives) } else { Ok(plan) }
+        if plan.probes.is_empty() { Err(InsufficientHistoryError::ShortUptimes) } else { Ok(plan) }
     }
 
     /// Returns which leaks can be detected with the planned profiles.
@@ -263,10 +300,10 @@ impl LeakCheckPlan {
     }
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
-    /// `sites_at_start_middle_end` holds the result of [`list_leak_candidates`] for each selection in the plan's `probes`.
-    pub fn choose_leak_suspects(&self, sites_at_start_middle_end: &[[Vec<LeakCandidate>; 3]]) -> Vec<String> {
+    /// `snapshots_per_uptime` has one entry for each entry of the plan's `probes`.
+    pub fn choose_leak_suspects(&self, snapshots_per_uptime: &[LeakCandidateSnapshots]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
-        for [early, middle, late] in sites_at_start_middle_end {
+        for LeakCandidateSnapshots { start: early, middle, end: late } in snapshots_per_uptime {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
             let [early, middle] = [early, middle].map(|sites| {
                 sites.iter().map(|site| (&*site.function, [site.own, site.total])).collect::<HashMap<_, _>>()
@@ -292,12 +329,11 @@ impl LeakCheckPlan {
         self.subject.rise_min().max(LEVEL_PART * level)
     }
 
-    /// Decides whether one function leaks. `interval_sums_by_process` has one map for each examined process, in the order of the field
-    /// `processes`. A map holds the function's bytes or goroutines, added up over the pushes in each ten-minute interval. Its key is the
-    /// interval's start in Unix milliseconds, divided by [`PROCESS_COST_TIME_STEP_MS`].
-    pub fn check_function_for_leak(&self, interval_sums_by_process: &[BTreeMap<i64, f64>]) -> LeakVerdict {
+    /// Decides whether one function leaks. `function_usage_per_process` has one map for each examined process, in the order of the field
+    /// `processes`.
+    pub fn check_function_for_leak(&self, function_usage_per_process: &[UsageByInterval]) -> LeakVerdict {
         let level = |at: usize, point: &ProcessUsagePoint| {
-            interval_sums_by_process
+            function_usage_per_process
                 .get(at)
                 .and_then(|sums| sums.get(&point.cell()))
                 .map_or(0.0, |sum| sum / point.pushes.max(1) as f64)

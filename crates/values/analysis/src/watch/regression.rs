@@ -99,6 +99,15 @@ pub struct RegressionInEnvironment {
     pub(super) affected: f64,
 }
 
+/// The size of a regression, in numbers and in words.
+#[derive(Clone, Debug)]
+pub struct RegressionImpact {
+    /// The actual and the expected cost, in the profile type's unit per second. For a canary, both are projected to a full rollout.
+    pub growth: CostGrowth,
+    /// A sentence that describes the regression.
+    pub summary: String,
+}
+
 impl Regression {
     /// Whether the regression is still present in any environment.
     pub fn is_still_present(&self) -> bool {
@@ -107,7 +116,7 @@ impl Regression {
 
     /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
     /// Both costs are in the profile type's unit per second.
-    pub fn growth_and_summary(&self, resource: MeasuredResource, service_cost_per_second: f64) -> (CostGrowth, String) {
+    pub fn growth_and_summary(&self, resource: MeasuredResource, service_cost_per_second: f64) -> RegressionImpact {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_still_present());
         let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
@@ -137,7 +146,8 @@ impl Regression {
             RegressionCause::Unknown => ", without a release (a flag, a setting or other input?)",
             RegressionCause::Drift => ", after it grew little by little",
         };
-        (growth, text + &self.onset.explanation.describe(&self.function, str::to_owned))
+        text += &self.onset.explanation.describe(&self.function, str::to_owned);
+        RegressionImpact { growth, summary: text }
     }
 
     /// Finds out how long the regression lasted in one environment, and what it cost there. To do so, it measures each short period (time

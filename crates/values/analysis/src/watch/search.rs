@@ -90,11 +90,11 @@ pub struct RegressionSearch {
 impl RegressionSearch {
     /// Searches all environments of the service, and stores the results in `regressions` and `rollouts`. It handles one environment at a
     /// time, so that only that environment's stacks are in memory.
-    pub fn search_all_environments(&mut self, service: &ServiceProcesses, read_stacks: ReadCallTreeFn<'_>) {
+    pub fn search_all_environments(&mut self, service: &ServiceProcesses, read_call_tree: ReadCallTreeFn<'_>) {
         for (name, fleet) in service.split_by_environment().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
-            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, read_stacks));
+            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, read_call_tree));
             let Some(timeline) = &read.flatten() else { continue };
             let requests = Requests::new(&self.requests, &timeline.fleet, service);
             let courses =

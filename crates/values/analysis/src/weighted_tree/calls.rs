@@ -33,28 +33,28 @@ impl WeightedTree {
         &self,
         function: &str,
         limits: CallTreeLimits,
-        total: &AggregatedProfileValue,
+        total_for_shares: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
         let frames = Frames::new(self, Some(function));
         let step = |path: Path, next: &mut Vec<Path>| {
             let caller = frames.parents[path.at as usize];
             next.extend((caller != ROOT_NODE).then_some(Path { at: caller, ..path }));
         };
-        frames.list(function, frames.calls(function), step, limits, total)
+        frames.list(function, frames.calls(function), step, limits, total_for_shares)
     }
 
-    /// Lists a function and its callees in preorder, costliest first. If `function` is `None`, the whole call tree is listed, and recursive
-    /// calls are not merged.
+    /// Lists a function and its callees in preorder, costliest first. If `function_or_root` is `None`, the whole call tree is listed, and
+    /// recursive calls are not merged. Each row's share is relative to `total_for_shares`.
     pub fn callees(
         &self,
-        function: Option<&str>,
+        function_or_root: Option<&str>,
         limits: CallTreeLimits,
-        total: &AggregatedProfileValue,
+        total_for_shares: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
-        let frames = Frames::new(self, function);
+        let frames = Frames::new(self, function_or_root);
         let mut first_child = vec![ROOT_NODE; frames.names.len()];
         let mut next_sibling = vec![ROOT_NODE; frames.names.len()];
-        for node in (1..frames.names.len()).filter(|node| Some(frames.names[*node]) != function) {
+        for node in (1..frames.names.len()).filter(|node| Some(frames.names[*node]) != function_or_root) {
             next_sibling[node] = std::mem::replace(&mut first_child[frames.parents[node] as usize], node as u32);
         }
         let step = |path: Path, next: &mut Vec<Path>| {
@@ -64,8 +64,8 @@ impl WeightedTree {
                 child = next_sibling[child as usize];
             }
         };
-        let starts = function.map_or_else(|| vec![Path::to(ROOT_NODE)], |function| frames.calls(function));
-        frames.list(function.unwrap_or("total"), starts, step, limits, total)
+        let starts = function_or_root.map_or_else(|| vec![Path::to(ROOT_NODE)], |function| frames.calls(function));
+        frames.list(function_or_root.unwrap_or("total"), starts, step, limits, total_for_shares)
     }
 }
 

@@ -72,7 +72,7 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
         (&*one.function, one.onset.cause, one.is_still_present()) != ("shop.price1", cause, true)
             || since_cell
                 .is_some_and(|cell| (one.since_ms - cell * PROCESS_COST_TIME_STEP_MS).abs() > PROCESS_COST_TIME_STEP_MS)
-            || (one.growth_and_summary(MeasuredResource::Cpu, 1.0).0.additional_cost() / 1e9 / cores - 1.0).abs() > 0.3
+            || (one.growth_and_summary(MeasuredResource::Cpu, 1.0).growth.additional_cost() / 1e9 / cores - 1.0).abs() > 0.3
     });
     assert!(wrong.len() <= 1, "wrong with the seeds {wrong:?}: {:?}", run(wrong[0], false));
     assert_eq!(seeds_where(8, |seed| !run(seed, true).0.is_empty()), [0; 0], "false alarms");
@@ -161,7 +161,7 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
         80 * PROCESS_COST_TIME_STEP_MS,
         100 * PROCESS_COST_TIME_STEP_MS,
     ));
-    let (growth, text) =
+    let RegressionImpact { growth, summary: text } =
         search(&service.storage, 100, Vec::new()).regressions[0].growth_and_summary(MeasuredResource::Cpu, total);
     let cores = 11.0 * service.extra.range(80..100).map(|it| it.1).sum::<f64>() / 20.0;
     assert!(

@@ -56,7 +56,11 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Resour
 pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, ResourceLeak)> {
     let Ok(plan) = LeakCheckPlan::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
     let sites = |(part, pushes): &(ProfileSelection, u64)| list_leak_candidates(&storage.tree(part), *pushes);
-    let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();
+    let read = |selections: &[(ProfileSelection, u64); 3]| {
+        let [start, middle, end] = selections.each_ref().map(sites);
+        LeakCandidateSnapshots { start, middle, end }
+    };
+    let probes: Vec<_> = plan.probes.iter().map(read).collect();
     let judge = |function: String| {
         let sum =
             |it: &Profile| it.stacks.iter().filter(|(stack, _)| stack.contains(&function)).map(|it| it.1 as f64).sum();

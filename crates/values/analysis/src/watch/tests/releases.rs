@@ -133,7 +133,7 @@ fn regressions_are_led_by_their_function() {
 #[test]
 fn the_size_is_measured_and_goes_away_with_the_cost() {
     let lasting = lead(1, 6, 30_000.0, |stack, _, _| scale(stack, stack == TARGET, 2.0)).unwrap();
-    let (growth, _) = lasting.growth_and_summary(MeasuredResource::Cpu, 1.0);
+    let growth = lasting.growth_and_summary(MeasuredResource::Cpu, 1.0).growth;
     assert!(lasting.is_still_present() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
     let gone = lead(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0)).unwrap();
     assert!(!gone.is_still_present(), "{gone:?}");
