@@ -85,10 +85,10 @@ fn value(text: &str) -> Option<(String, &str)> {
         let (value, rest) = text.split_at(end_of_value(text));
         return Some((quote(value.trim_end()), rest.strip_prefix(',').unwrap_or(rest)));
     }
-    let (value, length) = unquote(text).ok()?;
-    let rest = text[length..].trim_start();
-    let is_separated = rest.is_empty() || rest.len() < text.len() - length;
-    Some((quote(&value), rest.strip_prefix(',').or(is_separated.then_some(rest))?))
+    let unquoted = unquote(text).ok()?;
+    let rest = text[unquoted.consumed_bytes..].trim_start();
+    let is_separated = rest.is_empty() || rest.len() < text.len() - unquoted.consumed_bytes;
+    Some((quote(&unquoted.text), rest.strip_prefix(',').or(is_separated.then_some(rest))?))
 }
 
 /// Finds the end of an unquoted label value. A value can contain commas and spaces, as in `a{1,3}` and `GET /`. So a comma or space ends

@@ -2,6 +2,7 @@
 
 use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
 use flamelake_model::label_name;
+use flamelake_model::relabel::RelabelOutcome;
 use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelRules};
 
 const NAME_REPLACED: &str = "__name_replaced__";
@@ -28,7 +29,7 @@ impl PushRules {
 
     /// Relabels a series. Returns `false` if a rule drops it.
     pub(crate) fn relabel_series(&self, labels: &mut Vec<(String, String)>) -> bool {
-        self.series.iter().all(|rules| rules.apply(labels))
+        self.series.iter().all(|rules| rules.apply(labels) == RelabelOutcome::Kept)
     }
 
     /// Whether the tenant has no rules for sample types.
@@ -42,7 +43,7 @@ impl PushRules {
         labels.retain(|(name, _)| name != label_name::SAMPLE_TYPE && name != label_name::SAMPLE_UNIT);
         labels.push((label_name::SAMPLE_TYPE.to_owned(), kind.to_owned()));
         labels.push((label_name::SAMPLE_UNIT.to_owned(), unit.to_owned()));
-        self.sample_types.apply(&mut labels)
+        self.sample_types.apply(&mut labels) == RelabelOutcome::Kept
     }
 }
 

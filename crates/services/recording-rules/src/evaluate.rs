@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{LabelGroupTotal, TimeWindowTotalsQuery, TimeWindowTotalsReader};
+use flamelake_model::Label;
 use flamelake_model::recording_rule::RecordingRuleQuery;
 use flamelake_model::{AnswerWithMissingData, ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
@@ -115,9 +116,10 @@ impl Evaluator {
             );
             return Ok(failed(rule, why));
         }
-        let own = (!self.tenant_label.is_empty()).then(|| (self.tenant_label.as_str(), tenant.as_str()));
+        let tenant_label = (!self.tenant_label.is_empty())
+            .then(|| Label { name: self.tenant_label.as_str().into(), value: tenant.as_str().into() });
         let series = groups.into_iter().map(|LabelGroupTotal { group, total }| Series {
-            labels: rule.spec.output_labels(&group, own),
+            labels: rule.spec.output_labels(&group, tenant_label.as_ref()),
             value: total,
         });
         Ok(RuleOutcome { series: series.collect(), ..outcome(rule) })

@@ -88,6 +88,8 @@ fn invalid(why: String) -> StatusError {
 
 #[cfg(test)]
 mod tests {
+    use flamelake_model::Label;
+
     use super::*;
 
     const CPU: &str = r#"{__profile_type__="process_cpu:cpu:nanoseconds:cpu:nanoseconds"}"#;
@@ -108,7 +110,8 @@ mod tests {
         let asked = rule.spec.parse_query().unwrap();
         assert_eq!(asked.profile_type.to_string(), "process_cpu:cpu:nanoseconds:cpu:nanoseconds");
         assert_eq!(asked.selector.to_string(), r#"{service_name="x"}"#);
-        let labels = rule.spec.output_labels(&[Some("p".to_owned()), None], Some(("tenant", "t")));
+        let tenant_label = Label { name: "tenant".into(), value: "t".into() };
+        let labels = rule.spec.output_labels(&[Some("p".to_owned()), None], Some(&tenant_label));
         let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(pairs, ["__name__=profiles_recorded_cpu", "k8s_pod=p", "team=a", "tenant=t"]);
         let message = rule.to_message();

@@ -91,9 +91,9 @@ impl WellKnownLabelKind {
         self.label_names().iter().find_map(|name| labels.get(name))
     }
 
-    /// Lists the label names of several meanings, in the order of `meanings`.
-    pub fn list_label_names(meanings: &[Self]) -> impl Iterator<Item = &'static str> {
-        meanings.iter().flat_map(|meaning| meaning.label_names()).copied()
+    /// Lists the label names of several kinds, in the order of `kinds`.
+    pub fn list_label_names(kinds: &[Self]) -> impl Iterator<Item = &'static str> {
+        kinds.iter().flat_map(|kind| kind.label_names()).copied()
     }
 }
 

@@ -60,8 +60,11 @@ impl SampleLabelNames {
     }
 }
 
-/// Time ranges in which profiles were pushed, as inclusive `(start, end)` pairs in milliseconds. They are sorted and do not overlap.
-pub type PushTimeRangesMs = Vec<(i64, i64)>;
+/// A time range as `(start, end)` in milliseconds. It includes both ends.
+pub type InclusiveRangeMs = (i64, i64);
+
+/// Time ranges in which profiles were pushed. They are sorted and do not overlap.
+pub type PushTimeRangesMs = Vec<InclusiveRangeMs>;
 
 /// Restricts a query to certain processes, and for each of them to the profiles that it pushed within certain time ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,7 +78,7 @@ pub struct ProcessFilter {
 
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
-    pub fn accepted_time_ranges_ms(&self, series: &Labels) -> &[(i64, i64)] {
+    pub fn accepted_time_ranges_ms(&self, series: &Labels) -> &[InclusiveRangeMs] {
         self.ranges
             .get(&fingerprint_process(&self.sample_labels.strip_sample_and_internal_labels(series)))
             .map_or(&[], Vec::as_slice)
@@ -83,9 +86,9 @@ impl ProcessFilter {
 }
 
 /// Hashes the labels that identify a process. All servers of a cluster must compute the same hash, so it must not change between releases.
-pub fn fingerprint_process(process: &Labels) -> u64 {
+pub fn fingerprint_process(process_labels: &Labels) -> u64 {
     let mut hash = Xxh3::new();
-    for text in process
+    for text in process_labels
         .iter()
         .filter(|label| &*label.name != label_name::TENANT_ID)
         .flat_map(|label| [&label.name, &label.value])
@@ -94,7 +97,7 @@ pub fn fingerprint_process(process: &Labels) -> u64 {
         // Terminate each string with 0xff, which never occurs in UTF-8, so that different label sets give different input.
         hash.update(&[0xff]);
     }
-    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint)
+    hash.digest() ^ process_labels.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint)
 }
 
 /// Hashes a tenant name, for use in process fingerprints. [`fingerprint_process`] XORs this hash into its result if the process has a

@@ -177,11 +177,11 @@ impl PartialQuery {
     /// Lowers the size in bytes up to which a remote server may send complete call trees. Above that size, it sends only the nodes with the
     /// largest totals.
     ///
-    /// `new_limit_from_current` computes the new limit from the current one. The limit is never raised, and queries other than `TreeSet`
+    /// `update` computes the new limit from the current one. The limit is never raised, and queries other than `TreeSet`
     /// are unchanged.
-    pub fn reduce_max_untruncated_tree_bytes(&mut self, new_limit_from_current: impl FnOnce(usize) -> usize) {
+    pub fn reduce_max_untruncated_tree_bytes(&mut self, update: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
-            whole.bytes_max = whole.bytes_max.min(new_limit_from_current(whole.bytes_max));
+            whole.bytes_max = whole.bytes_max.min(update(whole.bytes_max));
         }
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::selector::{MatchOp, Matcher, Selector};
-use crate::{ErrorCode, HasErrorCode, ProfileType, is_gauge_profile_type, label_name};
+use crate::{ErrorCode, HasErrorCode, Label, ProfileType, is_gauge_profile_type, label_name};
 
 const METRIC_NAME_BYTES_MAX: usize = 256;
 const MATCHERS_MAX: usize = 64;
@@ -219,16 +219,16 @@ impl RecordingRuleSpec {
     }
 
     /// Returns the labels of one series that the rule writes. `group_by_values` has an optional value for each name in `group_by`.
-    /// `tenant_label` is the name and value of a label that identifies the tenant, if one is wanted.
+    /// `tenant_label` is a label that identifies the tenant, if one is wanted.
     pub fn output_labels(
         &self,
         group_by_values: &[Option<String>],
-        tenant_label: Option<(&str, &str)>,
+        tenant_label: Option<&Label>,
     ) -> BTreeMap<String, String> {
         let mut labels = self.external_labels.clone();
         let grouped = self.group_by.iter().zip(group_by_values);
         labels.extend(grouped.filter_map(|(name, value)| Some((output_label_name(name), value.clone()?))));
-        labels.extend(tenant_label.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        labels.extend(tenant_label.map(|label| (label.name.to_string(), label.value.to_string())));
         labels.insert(label_name::NAME.to_owned(), self.metric_name.clone());
         labels
     }

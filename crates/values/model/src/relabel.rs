@@ -90,6 +90,15 @@ pub struct RelabelError {
     pub reason: String,
 }
 
+/// Whether a series remains after relabelling.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelabelOutcome {
+    /// The series is kept. Its labels may have changed.
+    Kept,
+    /// A rule dropped the series.
+    Dropped,
+}
+
 /// An ordered list of compiled rules. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct RelabelRules(Arc<[Rule]>);
@@ -131,15 +140,14 @@ impl RelabelRules {
         self.0.is_empty()
     }
 
-    /// Applies the rules to `labels` in order. Returns true if the series is kept, and false if a rule drops it. If there is at least one
-    /// rule, `labels` is also sorted by name.
-    pub fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
+    /// Applies the rules to `labels` in order. If there is at least one rule, `labels` is also sorted by name.
+    pub fn apply(&self, labels: &mut Vec<(String, String)>) -> RelabelOutcome {
         if self.is_empty() {
-            return true;
+            return RelabelOutcome::Kept;
         }
         let kept = self.0.iter().all(|rule| rule.apply(labels));
         labels.sort();
-        kept
+        if kept { RelabelOutcome::Kept } else { RelabelOutcome::Dropped }
     }
 }
 
@@ -257,7 +265,7 @@ mod tests {
         let pair = |pair: &str| pair.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).unwrap();
         let mut labels: Vec<(String, String)> = labels.split_whitespace().map(pair).collect();
         let text = format!("{config:?}");
-        let kept = RelabelRules::new([config]).unwrap().apply(&mut labels);
+        let kept = RelabelRules::new([config]).unwrap().apply(&mut labels) == RelabelOutcome::Kept;
         let after: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(if kept { after.join(" ") } else { "dropped".to_owned() }, expected, "{text}");
     }
@@ -319,9 +327,9 @@ mod tests {
             rule.replacement = "x$1".to_owned();
         });
         let mut labels = vec![("a".to_owned(), "1".to_owned())];
-        assert!(RelabelRules::new([write.clone(), keep.clone()]).unwrap().apply(&mut labels));
+        assert_eq!(RelabelRules::new([write.clone(), keep.clone()]).unwrap().apply(&mut labels), RelabelOutcome::Kept);
         let mut labels = vec![("a".to_owned(), "1".to_owned())];
-        assert!(!RelabelRules::new([keep, write]).unwrap().apply(&mut labels));
+        assert_eq!(RelabelRules::new([keep, write]).unwrap().apply(&mut labels), RelabelOutcome::Dropped);
     }
 
     #[test]

@@ -207,12 +207,21 @@ impl fmt::Display for Selector {
     }
 }
 
-/// Parses the Go-style quoted string at the start of `text`. Returns its value and its length in the input, in bytes.
+/// A quoted string that [`unquote`] has parsed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unquoted {
+    /// The string's value, without the quotes and with escape sequences decoded.
+    pub text: String,
+    /// The length of the quoted string in the input, including the quotes.
+    pub consumed_bytes: usize,
+}
+
+/// Parses the Go-style quoted string at the start of `text`.
 ///
 /// # Errors
 /// A description of the syntax error.
-pub fn unquote(text: &str) -> Result<(String, usize), String> {
-    parse::string(text)
+pub fn unquote(text: &str) -> Result<Unquoted, String> {
+    parse::string(text).map(|(text, consumed_bytes)| Unquoted { text, consumed_bytes })
 }
 
 /// Quotes a string so that [`unquote`] can read it back.

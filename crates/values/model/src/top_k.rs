@@ -38,10 +38,10 @@ use std::sync::Arc;
 
 use crate::tree::Tree;
 
-pub use self::call_trie::{CallTrie, TrieId};
-pub use self::common_paths::CallPathUnion;
-pub use self::function_fold::FunctionSumCalculator;
-pub use self::global::{GlobalTopKTree, TopKSearchOutcome};
+pub use self::call_trie::{CallTrie, NameId, NodeId, SelfValue, TrieId};
+pub use self::common_paths::{CallPathId, CallPathUnion};
+pub use self::function_fold::{FunctionSumCalculator, SelfAndTotal};
+pub use self::global::{DiffTopK, FlameGraphTopK, GlobalTopKTree, TopKSearchOutcome};
 pub use self::local::{CallTreeOfHeaviestNodes, HeaviestNodesRequest, HeavyCallTreeNode, PrunedTreeSet};
 pub use self::source_tree::PartialCallTree;
 pub use self::whole::{CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees};
@@ -105,11 +105,11 @@ impl CallTreeSet {
         }
     }
 
-    /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `bytes_max`. If the new tree does not fit, it is merged
-    /// by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so only the
-    /// trees beyond the limit cost time to merge.
-    pub fn add_within_memory_limit(&mut self, mut tree: PartialCallTree, bytes_max: usize) {
-        let room = bytes_max.saturating_sub(self.bytes);
+    /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `merge_above_bytes`. If the new tree does not fit, it is
+    /// merged by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so
+    /// only the trees beyond the limit cost time to merge.
+    pub fn add_within_memory_limit(&mut self, mut tree: PartialCallTree, merge_above_bytes: usize) {
+        let room = merge_above_bytes.saturating_sub(self.bytes);
         // Two kinds of tree stay unmerged even if they exceed the memory limit:
         // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
         // - A complete tree from another server, which has already checked that it fits the querier's memory. Such a tree may still be
@@ -150,12 +150,12 @@ impl CallTreeSet {
         }
     }
 
-    /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `unmerged_bytes_max`. A tree that does not
+    /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `merge_above_bytes`. A tree that does not
     /// fit is merged by function name.
-    pub fn append(&mut self, other: Self, unmerged_bytes_max: usize) {
+    pub fn append(&mut self, other: Self, merge_above_bytes: usize) {
         self.add_merged_tree(other.merged);
         for tree in other.trees {
-            self.add_within_memory_limit(tree, unmerged_bytes_max);
+            self.add_within_memory_limit(tree, merge_above_bytes);
         }
     }
 

@@ -14,6 +14,7 @@ use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
 use flamelake_model::selector::Selector;
+use flamelake_model::top_k::FlameGraphTopK;
 use flamelake_model::top_k::{CallTreeSet, GlobalTopKTree};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
@@ -152,7 +153,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        of_top_k: fn(&GlobalTopKTree<1>) -> T,
+        of_top_k: fn(&FlameGraphTopK) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<T, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;

@@ -120,9 +120,9 @@ impl<'a> Lexer<'a> {
     }
 
     fn string(&mut self) -> Result<Token, StatusError> {
-        let (text, bytes) = unquote(self.rest()).map_err(|why| error(self.text, self.at, &why))?;
-        self.at += bytes;
-        Ok(Token::Text(text))
+        let unquoted = unquote(self.rest()).map_err(|why| error(self.text, self.at, &why))?;
+        self.at += unquoted.consumed_bytes;
+        Ok(Token::Text(unquoted.text))
     }
 
     /// Reads a number, or a duration if the first digits are followed by a unit.

@@ -7,6 +7,7 @@ use flamelake_model::function_series::{
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::top_k::FunctionSumCalculator;
+use flamelake_model::top_k::SelfAndTotal;
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 
@@ -101,7 +102,7 @@ impl FunctionSeriesBuilder {
     ) {
         for &name in fold.name_ids_in_last_computation() {
             let function = self.function(name, symbols, wanted);
-            let [own, total] = fold.self_and_total_of(name);
+            let SelfAndTotal { self_value: own, total } = fold.self_and_total_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {
                 self.points.entry((group, function)).or_default().push((bucket, (own, total)));
                 self.count += 1;

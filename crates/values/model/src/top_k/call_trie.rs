@@ -14,6 +14,13 @@ use super::node_set::NodeSet;
 
 const NONE: u32 = u32::MAX;
 
+/// The index of a node in a call trie, or in the tree from which a call trie is built. The root is 0.
+pub type NodeId = u32;
+/// The index of a function name in the names of a call trie, or of the tree from which a call trie is built.
+pub type NameId = u32;
+/// The sample value of a node itself, without the values of its callees.
+pub type SelfValue = i64;
+
 /// The call paths of a tree, made of function names, without any values. Node 0 is the root, and siblings have different names. All queries
 /// on the same service in the same block share one call trie.
 #[derive(Clone, Debug)]
@@ -61,8 +68,8 @@ impl CallTrie {
     /// Builds a call trie from each node's parent and name id. `name_end_offsets` says where each name ends in `concatenated_names`.
     /// Parents must have smaller ids than their children. Returns `None` if the nodes are not in preorder.
     pub fn from_preorder(
-        parents: Vec<u32>,
-        node_name_ids: Vec<u32>,
+        parents: Vec<NodeId>,
+        node_name_ids: Vec<NameId>,
         concatenated_names: String,
         name_end_offsets: Vec<usize>,
     ) -> Option<Self> {
@@ -121,11 +128,11 @@ impl CallTrie {
     /// are then replaced with the ids in the new trie.
     ///
     /// The node ids of the source tree must be below `source_node_count`. The root must be 0, and parents must come before their children.
-    pub fn from_paths_to_nodes<'a, T>(
-        nodes_to_keep: &mut [(u32, T)],
+    pub fn from_paths_to_nodes<'a, Value>(
+        nodes_to_keep: &mut [(NodeId, Value)],
         source_node_count: usize,
-        parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
-        text_of_name_id: impl Fn(u32) -> &'a str,
+        parent_and_name_id_of: impl Fn(NodeId) -> (NodeId, NameId),
+        text_of_name_id: impl Fn(NameId) -> &'a str,
     ) -> Self {
         // Compute the size of each subtree, counting only nodes on a path to one of `nodes_to_keep`. Nodes of size 0 are left out.
         let mut sizes = vec![0_u32; source_node_count.max(1)];
@@ -185,13 +192,13 @@ impl CallTrie {
 
     /// The parent of a node. The root is its own parent.
     #[inline]
-    pub fn parent_of(&self, node: u32) -> u32 {
+    pub fn parent_of(&self, node: NodeId) -> NodeId {
         self.parents.get(node)
     }
 
     /// The name id of a node other than the root.
     #[inline]
-    pub fn name_id_of(&self, node: u32) -> u32 {
+    pub fn name_id_of(&self, node: NodeId) -> NameId {
         self.node_names.get(node)
     }
 
@@ -210,7 +217,7 @@ impl CallTrie {
 
     /// The text of a name id.
     #[inline]
-    pub fn name_text(&self, name_id: u32) -> &str {
+    pub fn name_text(&self, name_id: NameId) -> &str {
         self.names.text(name_id)
     }
 

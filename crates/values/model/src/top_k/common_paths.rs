@@ -4,7 +4,7 @@
 
 use foldhash::HashMap;
 
-use super::{CallTreeSet, PartialCallTree, TrieId};
+use super::{CallTreeSet, PartialCallTree, SelfValue, TrieId};
 use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
@@ -18,6 +18,9 @@ const LISTED: u32 = u32::MAX - 1;
 /// memory of ingesters.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
+
+/// The id of a call path in a [`CallPathUnion`]. It is also the id of the path's last node in [`CallPathUnion::paths`].
+pub type CallPathId = u32;
 
 /// The union of the call paths of all trees that were added so far, with one id per path. A path keeps its id when further paths are added.
 #[derive(Debug, Default)]
@@ -48,7 +51,7 @@ impl CallPathUnion {
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
-    pub fn add_trees(&mut self, trees: &CallTreeSet) -> Vec<(u32, i64)> {
+    pub fn add_trees(&mut self, trees: &CallTreeSet) -> Vec<(CallPathId, SelfValue)> {
         let numbers = self.paths.merge_and_map_node_ids(&trees.merged);
         let merged =
             numbers[1..].iter().zip(trees.merged.iter_with_name_ids()).map(|(number, (.., value))| (*number, value));

@@ -3,7 +3,16 @@
 //! A function's total is the sum over the subtrees of its outermost calls, so recursion counts once. The nodes are visited in reverse
 //! preorder. A subtree's total is therefore complete when its root is reached, and chains of single children are read sequentially.
 
-use super::CallTrie;
+use super::{CallTrie, NameId, NodeId, SelfValue};
+
+/// The self value and the total of one function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SelfAndTotal {
+    /// The value of the samples in the function itself, without its callees.
+    pub self_value: i64,
+    /// The value of the samples in the function and its callees. Recursive calls count once.
+    pub total: i64,
+}
 
 /// Computes the self value and the total of each function from the self values of a call trie's nodes. The calculator can be reused for
 /// many lists of values, and holds the result of the last list. A computation visits only the nodes that have a value, and their ancestors.
@@ -26,7 +35,7 @@ impl<'a> FunctionSumCalculator<'a> {
 
     /// Computes the sums for `(node, self value)` pairs that are sorted by node, replacing the previous result. A node may occur several
     /// times.
-    pub fn compute_sums(&mut self, mut values: &[(u32, i64)]) {
+    pub fn compute_sums(&mut self, mut values: &[(NodeId, SelfValue)]) {
         let Self { trie, sums, is_found, found } = self;
         for name in found.drain(..) {
             sums[name as usize] = [0; 2];
@@ -70,12 +79,13 @@ impl<'a> FunctionSumCalculator<'a> {
     }
 
     /// Lists the name ids of the functions that occurred in the last [computation](Self::compute_sums), in no particular order.
-    pub fn name_ids_in_last_computation(&self) -> &[u32] {
+    pub fn name_ids_in_last_computation(&self) -> &[NameId] {
         &self.found
     }
 
-    /// Returns `[self value, total]` of the function with this name id, from the last computation.
-    pub fn self_and_total_of(&self, name_id: u32) -> [i64; 2] {
-        self.sums[name_id as usize]
+    /// Returns the self value and the total of the function with this name id, from the last computation.
+    pub fn self_and_total_of(&self, function_name_id: NameId) -> SelfAndTotal {
+        let [self_value, total] = self.sums[function_name_id as usize];
+        SelfAndTotal { self_value, total }
     }
 }

@@ -27,6 +27,11 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 #[derive(Clone, Debug)]
 pub struct GlobalTopKTree<const PROFILE_COUNT: usize>(ShownNodes<PROFILE_COUNT>);
 
+/// The heaviest nodes of one profile, from which a flame graph is drawn.
+pub type FlameGraphTopK = GlobalTopKTree<1>;
+/// The heaviest nodes of two compared profiles, from which a diff is drawn.
+pub type DiffTopK = GlobalTopKTree<2>;
+
 /// The outcome of one round of requests in the search for the heaviest nodes across all servers.
 #[derive(Clone, Debug)]
 pub enum TopKSearchOutcome<const PROFILE_COUNT: usize> {
@@ -38,7 +43,7 @@ pub enum TopKSearchOutcome<const PROFILE_COUNT: usize> {
     NeedsWholeTrees,
 }
 
-impl GlobalTopKTree<1> {
+impl FlameGraphTopK {
     /// Returns the same view that [`Tree::view`](crate::tree::Tree::view) would return for the fully merged tree.
     pub fn view(&self) -> TreeView<'_> {
         TreeView::from_drawable(&&self.0, self.0.nodes().len())
@@ -67,7 +72,7 @@ impl GlobalTopKTree<1> {
     }
 }
 
-impl GlobalTopKTree<2> {
+impl DiffTopK {
     /// Returns the same diff that [`FlameGraphDiff::new`] would return for the two fully merged trees.
     pub fn to_flame_graph_diff(&self) -> Result<FlameGraphDiff, StatusError> {
         let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
@@ -82,12 +87,12 @@ impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
         self.0.nodes().len() - 1
     }
 
-    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for the request `requested_nodes`. `max_nodes` must not
+    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for `last_request`. `max_nodes` must not
     /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
     pub fn find(
         tree_set_per_profile: [CallTreeSet; PROFILE_COUNT],
         max_nodes: usize,
-        requested_nodes: &HeaviestNodesRequest,
+        last_request: &HeaviestNodesRequest,
     ) -> TopKSearchOutcome<PROFILE_COUNT> {
         let trees = tree_set_per_profile.map(CallTreeSet::into_trees);
         if let [side] = &trees[..]
@@ -96,14 +101,14 @@ impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
         {
             return Self::verdict(single_tree::find(tree, max_nodes));
         }
-        let listed = requested_nodes.listed_tree();
+        let listed = last_request.listed_tree();
         let search = LazyMerge::new(&trees, listed.as_ref(), max_nodes).and_then(|merge| Search::run(merge, max_nodes));
         let Some(search) = search else { return TopKSearchOutcome::NeedsWholeTrees };
         if search.is_exact() {
             return Self::verdict(search.copy_shown());
         }
         let local_lists = |side: &Vec<PartialCallTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
-        search.next_demand(requested_nodes, trees.iter().map(local_lists).max().unwrap_or(1))
+        search.next_demand(last_request, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 
     fn verdict(shown: Option<ShownNodes<PROFILE_COUNT>>) -> TopKSearchOutcome<PROFILE_COUNT> {

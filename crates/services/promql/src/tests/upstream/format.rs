@@ -117,7 +117,7 @@ fn expect(case: &mut Case, text: &str) {
         ("ordered", _) => case.is_ordered = true,
         ("fail", _) => case.expected = Expected::Failure,
         ("string", text) => {
-            let (text, _) = unquote(text).expect("a string");
+            let text = unquote(text).expect("a string").text;
             case.expected = Expected::Series(vec![((text, Labels::default()), Vec::new())]);
         }
         ("range", vector) => case.shown = range(word(vector).1).0,

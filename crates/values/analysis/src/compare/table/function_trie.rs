@@ -78,7 +78,7 @@ impl FunctionTrie {
         of_nodes.sort_unstable_by_key(|(node, _)| *node);
         let mut fold = FunctionSumCalculator::new(&self.trie);
         fold.compute_sums(&of_nodes);
-        self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.self_and_total_of(name)[1]);
+        self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.self_and_total_of(name).total);
         sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()
     }
 }
