@@ -310,7 +310,8 @@ impl Pipeline<'_> {
         if *decision == SamplingDecision::Stripped {
             self.decoder.replace_samples_with_totals();
         }
-        let samples = self.decoder.normalise();
+        self.decoder.normalise();
+        let samples = self.decoder.normalised_sample_count();
         let negatives = self.decoder.count_negative_values();
         let message = || {
             format!(

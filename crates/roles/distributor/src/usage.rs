@@ -3,6 +3,7 @@
 
 use flamelake_config::Limits;
 use flamelake_formats::ProfileContent;
+use flamelake_model::usage_group::ApplicableSamplingRule;
 use flamelake_model::usage_group::{UsageGroup, UsageGroupSamplingRules, UsageGroups};
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -48,8 +49,8 @@ impl UsageRules {
     /// Decides whether sampling keeps a profile. It uses a hash of content and labels instead of a random number, so that a retried push
     /// gets the same decision.
     pub(crate) fn decide(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> SamplingDecision {
-        let Some((group, probability)) =
-            self.sampling.find_keep_probability(groups).filter(|(_, probability)| *probability < 1.0)
+        let Some(ApplicableSamplingRule { group, probability }) =
+            self.sampling.find_keep_probability(groups).filter(|rule| rule.probability < 1.0)
         else {
             return SamplingDecision::Kept;
         };

@@ -6,6 +6,7 @@ use flamelake_api::querier::v1;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
+use flamelake_pprof::UnsymbolisedLocations;
 use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
 use prost::Message as _;
 
@@ -62,9 +63,12 @@ pub(crate) fn encode_whole_profile(
     end: TimestampMs,
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
-    if try_append_pprof_metadata(&mut bytes, reader == ProfileConsumer::File, |coverage| {
-        reader.meta(kind, end, coverage)
-    }) {
+    let unsymbolised = if reader == ProfileConsumer::File {
+        UnsymbolisedLocations::RequireReencoding
+    } else {
+        UnsymbolisedLocations::Keep
+    };
+    if try_append_pprof_metadata(&mut bytes, unsymbolised, |coverage| reader.meta(kind, end, coverage)).is_ok() {
         return Ok(bytes);
     }
     Ok(encode_profile(&truncate(decode_builder(bytes)?, 0, reader), kind, end, reader))

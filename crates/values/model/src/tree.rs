@@ -28,8 +28,19 @@ pub(crate) use self::drawn::DrawnNodes;
 pub(crate) use self::reader::Reader;
 pub use self::view::{TreeView, TruncatedCallTreeNode};
 
+/// Identifies a node within one call tree. The root has the id 0.
+pub type NodeId = u32;
+/// The id of a node's parent.
+pub type ParentId = NodeId;
+/// Identifies a function name within one call tree.
+pub type NameId = u32;
+/// The value of a node itself, excluding the values of its descendants.
+pub type SelfValue = i64;
+/// The id that each node of a merged tree has in the tree that it was merged into, indexed by the node's original id.
+pub type NewNodeIdsByOldId = Vec<NodeId>;
+
 /// Index of the virtual root.
-pub const ROOT_NODE: u32 = 0;
+pub const ROOT_NODE: NodeId = 0;
 
 /// An exact (never truncated) tree of function names.
 #[derive(Clone, Debug)]
@@ -145,7 +156,7 @@ impl Tree {
 
     /// Merges nodes `(id, parent, name, value)` that use the caller's own ids. Parent 0 is the virtual root. Each node must come after its
     /// parent, or it is skipped with its whole subtree.
-    pub fn merge_nodes<'a>(&mut self, nodes: impl Iterator<Item = (u32, u32, &'a str, i64)>) {
+    pub fn merge_nodes<'a>(&mut self, nodes: impl Iterator<Item = (NodeId, ParentId, &'a str, SelfValue)>) {
         let mut own = IdMap::default();
         own.set(ROOT_NODE, ROOT_NODE);
         for (id, parent, name, value) in nodes {
@@ -161,8 +172,8 @@ impl Tree {
     /// name.
     pub fn merge_nodes_with_name_ids<'a>(
         &mut self,
-        nodes: impl Iterator<Item = (u32, u32, u32, i64)>,
-        mut text_of_name_id: impl FnMut(u32) -> &'a str,
+        nodes: impl Iterator<Item = (NodeId, ParentId, NameId, SelfValue)>,
+        mut text_of_name_id: impl FnMut(NameId) -> &'a str,
     ) {
         let mut own = IdMap::default();
         let mut names = IdMap::default();
@@ -190,7 +201,7 @@ impl Tree {
     }
 
     /// Merges `other` into this tree. For each node of `other`, it returns the index of the corresponding node in this tree.
-    pub fn merge_and_map_node_ids(&mut self, other: &Self) -> Vec<u32> {
+    pub fn merge_and_map_node_ids(&mut self, other: &Self) -> NewNodeIdsByOldId {
         let names: Vec<u32> =
             (0..other.names.len() as u32).map(|name| self.names.intern(other.names.get(name))).collect();
         let mut own = vec![ROOT_NODE; other.nodes.len()];
@@ -219,13 +230,15 @@ impl Tree {
     }
 
     /// Iterates over the nodes as `(parent, name, value)`, parents first. Nodes are numbered from 1, and parent 0 is the virtual root.
-    pub fn iter(&self) -> impl Iterator<Item = (u32, &str, i64)> {
+    pub fn iter(&self) -> impl Iterator<Item = (ParentId, &str, SelfValue)> {
         self.nodes.iter().skip(1).map(|node| (node.parent, self.names.get(node.name), node.value))
     }
 
     /// Like [`iter`](Self::iter), but yields the id of each name instead of its text. A caller can then process each name once, instead of
     /// once per node.
-    pub fn iter_with_name_ids(&self) -> impl ExactSizeIterator<Item = (u32, u32, i64)> + DoubleEndedIterator + Clone {
+    pub fn iter_with_name_ids(
+        &self,
+    ) -> impl ExactSizeIterator<Item = (ParentId, NameId, SelfValue)> + DoubleEndedIterator + Clone {
         self.nodes[1..].iter().map(|node| (node.parent, node.name, node.value))
     }
 
@@ -310,7 +323,7 @@ impl Tree {
     }
 
     /// The text of a name id.
-    pub fn name_text(&self, name_id: u32) -> &str {
+    pub fn name_text(&self, name_id: NameId) -> &str {
         self.names.get(name_id)
     }
 

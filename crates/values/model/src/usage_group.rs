@@ -56,9 +56,10 @@ impl UsageGroups {
     ///
     /// # Errors
     /// `invalid_argument` for too many groups, an empty or reserved name, an unterminated placeholder, or an invalid selector.
-    pub fn new(groups: BTreeMap<String, String>) -> Result<Self, StatusError> {
-        if groups.len() > GROUPS_MAX {
-            let why = format!("{} usage groups are configured, but at most {GROUPS_MAX} are allowed", groups.len());
+    pub fn new(selectors_by_name: BTreeMap<String, String>) -> Result<Self, StatusError> {
+        let count = selectors_by_name.len();
+        if count > GROUPS_MAX {
+            let why = format!("{count} usage groups are configured, but at most {GROUPS_MAX} are allowed");
             return Err(StatusError::invalid_argument(why));
         }
         let group = |(name, selector): (String, String)| {
@@ -70,7 +71,7 @@ impl UsageGroups {
             }
             Ok(Group { name_parts: name_parts(&name)?, name, selector: Selector::parse(&selector)? })
         };
-        Ok(Self { groups: groups.into_iter().map(group).collect::<Result<_, _>>()? })
+        Ok(Self { groups: selectors_by_name.into_iter().map(group).collect::<Result<_, _>>()? })
     }
 
     /// Whether there are no groups.
@@ -140,6 +141,15 @@ pub struct GroupSamplingRule {
     pub probability: f64,
 }
 
+/// The sampling rule that applies to a series, chosen among the rules of its usage groups.
+#[derive(Clone, Copy, Debug)]
+pub struct ApplicableSamplingRule<'a> {
+    /// The usage group whose rule was chosen.
+    pub group: &'a UsageGroup,
+    /// Share of the profiles that is kept, from 0 to 1.
+    pub probability: f64,
+}
+
 impl UsageGroupSamplingRules {
     /// Whether all probabilities are between 0 and 1.
     pub fn is_valid(&self) -> bool {
@@ -156,14 +166,15 @@ impl UsageGroupSamplingRules {
     ///
     /// The lowest probability wins. Groups whose names are built from label values are considered only if no group with a fixed name has a
     /// rule.
-    pub fn find_keep_probability<'a>(&self, groups: &'a [UsageGroup]) -> Option<(&'a UsageGroup, f64)> {
+    pub fn find_keep_probability<'a>(&self, groups: &'a [UsageGroup]) -> Option<ApplicableSamplingRule<'a>> {
         let of = |group: &'a UsageGroup| {
             let known = self.usage_groups.get(&group.name);
-            known.or_else(|| self.usage_groups.get(group.template.as_ref()?)).map(|known| (group, known.probability))
+            let rule = known.or_else(|| self.usage_groups.get(group.template.as_ref()?))?;
+            Some(ApplicableSamplingRule { group, probability: rule.probability })
         };
         let lowest = |templated: bool| {
             let rules = groups.iter().filter(|group| group.is_name_built_from_labels() == templated).filter_map(of);
-            rules.min_by(|(_, left), (_, right)| left.total_cmp(right))
+            rules.min_by(|left, right| left.probability.total_cmp(&right.probability))
         };
         lowest(false).or_else(|| lowest(true))
     }
@@ -220,7 +231,7 @@ mod tests {
                 ..UsageGroupSamplingRules::default()
             };
             let groups = groups.groups_of_series(&labels("team=x"));
-            sampling.find_keep_probability(&groups).map(|(group, probability)| (group.name.clone(), probability))
+            sampling.find_keep_probability(&groups).map(|found| (found.group.name.clone(), found.probability))
         };
         let rule = |name: &str, probability| Some((name.to_owned(), probability));
         assert_eq!(of(&[]), None);

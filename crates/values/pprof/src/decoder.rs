@@ -86,20 +86,20 @@ impl ProfileDecoder {
         Ok(self.stats())
     }
 
-    /// Loads a profile that was converted from another format. `pprof_bytes_max` bounds its estimated size as a pprof message; 0 = no
-    /// limit.
+    /// Loads a profile that was converted from another format. `estimated_bytes_max` bounds its estimated size as a pprof message;
+    /// 0 = no limit.
     ///
     /// # Errors
     /// If the profile is too large.
     pub fn load_converted_profile(
         &mut self,
         tables: ProfileTables,
-        pprof_bytes_max: usize,
+        estimated_bytes_max: usize,
     ) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
-        if pprof_bytes_max > 0 && tables.estimated_pprof_bytes() > pprof_bytes_max {
-            return Err(DecodeError::TooLarge { limit: pprof_bytes_max });
+        if estimated_bytes_max > 0 && tables.estimated_pprof_bytes() > estimated_bytes_max {
+            return Err(DecodeError::TooLarge { limit: estimated_bytes_max });
         }
         self.bytes = tables.estimated_pprof_bytes();
         let content_hash = tables.content_hash().to_be_bytes();
@@ -244,15 +244,17 @@ impl ProfileDecoder {
 
     /// Removes the stack frames that the pprof field `drop_frames` names, drops empty samples, and merges equal samples
     /// (docs/compatibility/ingest.md#normalisation).
-    ///
-    /// Returns the number of samples that remain. 0 means that the profile is empty, which is not an error.
-    pub fn normalise(&mut self) -> usize {
+    pub fn normalise(&mut self) {
         if self.profile.drop_frames > 0 {
             let texts =
                 StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
             prune(&mut self.profile, texts);
         }
         self.normalised.run(&mut self.profile, self.depth_max);
+    }
+
+    /// Number of samples that remain after [`normalise`](Self::normalise). 0 means that the profile is empty, which is not an error.
+    pub fn normalised_sample_count(&self) -> usize {
         self.normalised.sample_count()
     }
 
@@ -306,7 +308,8 @@ impl ProfileDecoder {
         let language = self.detect_language(series_labels);
         self.validate(limits)?;
         self.repair_profiler_quirks(language, series_labels);
-        if self.normalise() == 0 {
+        self.normalise();
+        if self.normalised_sample_count() == 0 {
             return Ok(Vec::new());
         }
         let split = self.group_samples_by_labels(series_labels)?;

@@ -53,8 +53,11 @@ pub use merge::{
 pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
 pub use split::{LabelledSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofSum;
+pub use tables::{FunctionId, LineNumber, LocationId, MappingId};
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
+pub use truncate::FlameGraphMismatch;
 pub use truncate::FlameGraphTruncationSummary;
 pub use unnamed::unsymbolised_frame_name;
 pub use validate::ProfileLimits;
 pub use write::try_append_pprof_metadata;
+pub use write::{ReencodingRequired, UnsymbolisedLocations};

@@ -14,6 +14,7 @@ use hashbrown::{HashMap, HashTable};
 
 use crate::coverage::MergedProfileTiming;
 use crate::error::DecodeError;
+use crate::frame::LocationIndex;
 use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
 use crate::scan::ScannedProfile;
@@ -92,11 +93,16 @@ impl PprofMetadata {
         }
     }
 
-    /// Metadata for a pprof file, with the real time, duration and period of the merged profiles.
-    pub fn with_actual_timing(profile_type: &ProfileType, end: TimestampMs, timing: MergedProfileTiming) -> Self {
+    /// Metadata for a pprof file, with the real time, duration and period of the merged profiles. If their start is unknown, the
+    /// metadata has `fallback_time` instead.
+    pub fn with_actual_timing(
+        profile_type: &ProfileType,
+        fallback_time: TimestampMs,
+        timing: MergedProfileTiming,
+    ) -> Self {
         let MergedProfileTiming { time_nanos, duration_nanos, period } = timing;
-        let time_nanos = if time_nanos == 0 { end.to_ns().0 } else { time_nanos };
-        Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, end) }
+        let time_nanos = if time_nanos == 0 { fallback_time.to_ns().0 } else { time_nanos };
+        Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, fallback_time) }
     }
 }
 
@@ -217,7 +223,13 @@ impl PprofBuilder {
     ///
     /// # Panics
     /// If a line refers to a function that is not from this builder.
-    pub fn intern_location(&mut self, mapping: MappingRef, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
+    pub fn intern_location(
+        &mut self,
+        mapping: MappingRef,
+        address: u64,
+        is_folded: bool,
+        lines: &[Line],
+    ) -> LocationIndex {
         assert!(
             lines.iter().all(|line| (line.function as usize) < self.functions.len()),
             "functions come from this builder"
@@ -227,7 +239,7 @@ impl PprofBuilder {
     }
 
     /// Interns a location that has only a function, with no address, mapping or line.
-    pub fn intern_function_location(&mut self, function: FunctionToIntern<'_>) -> u32 {
+    pub fn intern_function_location(&mut self, function: FunctionToIntern<'_>) -> LocationIndex {
         let mapping = self.intern_mapping(MappingToIntern::default());
         let function = self.intern_function(function);
         self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
@@ -237,7 +249,7 @@ impl PprofBuilder {
     ///
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
-    pub fn intern_placeholder_location_for_label(&mut self, name: &str, value: &str) -> u32 {
+    pub fn intern_placeholder_location_for_label(&mut self, name: &str, value: &str) -> LocationIndex {
         self.intern_function_location(FunctionToIntern {
             name: FUNCTION_NAME_OF_LABEL_PLACEHOLDER,
             system_name: value,
@@ -251,7 +263,7 @@ impl PprofBuilder {
     ///
     /// # Panics
     /// If a location is not from this builder.
-    pub fn add_sample(&mut self, stack: &[u32], value: i64) {
+    pub fn add_sample(&mut self, stack: &[LocationIndex], value: i64) {
         if value == 0 {
             return;
         }

@@ -7,16 +7,16 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::frame::{LabelledSampleRange, ProfileFrame};
 
-/// Returns the labels of the series that stores the value column `sample_type` of a group of samples. They are the group's labels plus
-/// `__type__`, `__unit__` and `__profile_type__`.
+/// Returns the labels of the series that stores the value column `sample_type_index` of a group of samples. They are the group's labels
+/// plus `__type__`, `__unit__` and `__profile_type__`.
 ///
 /// # Panics
 /// If the group is not from this profile frame, or the column does not exist.
-pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_type: usize) -> Labels {
+pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_type_index: usize) -> Labels {
     let text = |at| frame.strings.get(at);
     let own = group.labels.iter().map(|(name, value)| (text(*name), text(*value)));
     let mut labels = LabelsBuilder::from_labels(&Labels::from_pairs(own));
-    let column = frame.sample_types[sample_type];
+    let column = frame.sample_types[sample_type_index];
     let kind = sanitise_profile_type_part(text(column.kind));
     let unit = sanitise_profile_type_part(text(column.unit));
     let period_kind = sanitise_profile_type_part(text(frame.period_type.kind));
@@ -40,8 +40,8 @@ pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_t
 ///
 /// # Panics
 /// In the same cases as [`series_labels`].
-pub fn series_fingerprint(frame: &ProfileFrame, group: &LabelledSampleRange, sample_type: usize) -> u128 {
-    let column = frame.sample_types[sample_type];
+pub fn series_fingerprint(frame: &ProfileFrame, group: &LabelledSampleRange, sample_type_index: usize) -> u128 {
+    let column = frame.sample_types[sample_type_index];
     let period = frame.period_type;
     let labels = group.labels.iter().flat_map(|(name, value)| [*name, *value]);
     let mut texts = Vec::with_capacity(1024);

@@ -20,6 +20,15 @@ use crate::texts::StringBuffers;
 
 type Hash = foldhash::fast::RandomState;
 
+/// The pprof id of a location. Ids start at 1.
+pub type LocationId = u64;
+/// The pprof id of a function. Ids start at 1.
+pub type FunctionId = u64;
+/// The pprof id of a mapping. Ids start at 1, and 0 means no mapping.
+pub type MappingId = u64;
+/// A line number in a source file. 0 = unknown.
+pub type LineNumber = i64;
+
 /// Hard size limit, which keeps every index and offset within 32 bits.
 const BYTES_MAX: usize = 1 << 30;
 /// Estimated encoded size of a table row: tag, length, id and two references.
@@ -316,8 +325,8 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_location(&mut self, function: &[u8], line: i64) -> Result<u64, DecodeError> {
-        let name = self.intern_string(function)?;
+    pub fn intern_location(&mut self, function_name: &[u8], line: LineNumber) -> Result<LocationId, DecodeError> {
+        let name = self.intern_string(function_name)?;
         self.intern_location_by_name_id(name, line)
     }
 
@@ -325,7 +334,7 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_location_by_name_id(&mut self, name: u32, line: i64) -> Result<u64, DecodeError> {
+    pub fn intern_location_by_name_id(&mut self, name: u32, line: LineNumber) -> Result<LocationId, DecodeError> {
         let NameIds { function, location } = self.frames[name as usize];
         if line == 0 && location != 0 {
             return Ok(location);
@@ -352,7 +361,7 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn add_function(&mut self, row: FunctionRow) -> Result<u64, DecodeError> {
+    pub fn add_function(&mut self, row: FunctionRow) -> Result<FunctionId, DecodeError> {
         self.count_bytes(ROW_BYTES)?;
         let id = self.tables.profile.functions.len() as u64 + 1;
         self.tables.profile.functions.push(RawFunction {
@@ -369,7 +378,7 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn add_mapping(&mut self, row: MappingRow, symbol_flags: SymbolFlags) -> Result<u64, DecodeError> {
+    pub fn add_mapping(&mut self, row: MappingRow, symbol_flags: SymbolFlags) -> Result<MappingId, DecodeError> {
         self.count_bytes(4 * ROW_BYTES)?;
         let id = self.tables.profile.mappings.len() as u64 + 1;
         self.tables.profile.mappings.push(RawMapping {
@@ -389,7 +398,7 @@ impl ProfileTablesBuilder {
 
     /// Combines the symbol flags of a new location into the flags of its mapping. The mapping keeps a flag only if all its locations have
     /// it. The exception is `inline_frames`, which is set if any location has it.
-    pub fn update_mapping_flags(&mut self, mapping: u64, symbol_flags: SymbolFlags) {
+    pub fn update_mapping_flags(&mut self, mapping: MappingId, symbol_flags: SymbolFlags) {
         let at = usize::try_from(mapping).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
             mapping.has_functions &= symbol_flags.functions;
@@ -405,10 +414,10 @@ impl ProfileTablesBuilder {
     /// [`DecodeError::TooLarge`].
     pub fn add_location(
         &mut self,
-        mapping_id: u64,
+        mapping_id: MappingId,
         address: u64,
-        lines: impl Iterator<Item = (u64, i64)>,
-    ) -> Result<u64, DecodeError> {
+        lines: impl Iterator<Item = (FunctionId, LineNumber)>,
+    ) -> Result<LocationId, DecodeError> {
         let profile = &mut self.tables.profile;
         let id = profile.locations.len() as u64 + 1;
         let lines_start = profile.lines.len() as u32;
@@ -432,7 +441,7 @@ impl ProfileTablesBuilder {
     /// [`DecodeError::TooLarge`].
     pub fn add_sample(
         &mut self,
-        locations: impl Iterator<Item = u64>,
+        locations: impl Iterator<Item = LocationId>,
         values: &[i64],
         labels: impl Iterator<Item = (u32, u32)>,
     ) -> Result<(), DecodeError> {
@@ -541,7 +550,8 @@ mod tests {
         let mut decoder = ProfileDecoder::new();
         let stats = decoder.load_converted_profile(tables(), 0).unwrap();
         decoder.validate(&limits).unwrap();
-        assert_eq!((stats.samples, decoder.normalise()), (2, 2));
+        decoder.normalise();
+        assert_eq!((stats.samples, decoder.normalised_sample_count()), (2, 2));
         let split = decoder.group_samples_by_labels(&labels).unwrap();
         assert_eq!(decoder.build_profile_frames_for_ingesters(&split, id).unwrap(), of_message);
         assert_eq!(of_message.len(), 1);

@@ -28,6 +28,10 @@ pub struct FlameGraphTruncationSummary {
     pub nodes: usize,
 }
 
+/// A profile's samples do not match the flame graph whose truncation was to be applied to them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FlameGraphMismatch;
+
 /// A tree of function names with the total of each node. Node 0 is the root, and parents come before their children.
 ///
 /// Consecutive samples share most of their callers, so each sample is recorded by how it differs from the one before it.
@@ -144,11 +148,15 @@ impl PprofBuilder {
     /// Applies a query's node limit to a profile that was merged from partial results which were already truncated. The cut-off end of each
     /// stack becomes a location named `other`.
     ///
-    /// `flame_graph` summarises the graph that decided where the partial results were truncated. Returns `false`, and changes nothing, if
-    /// the samples do not match it. That happens if the flame graph was built from other samples, or if some samples are negative or have
-    /// no function.
-    #[must_use]
-    pub fn try_truncate_like_flame_graph(&mut self, flame_graph: FlameGraphTruncationSummary) -> bool {
+    /// `flame_graph` summarises the graph that decided where the partial results were truncated.
+    ///
+    /// # Errors
+    /// Fails, and changes nothing, if the samples do not match `flame_graph`. That happens if the flame graph was built from other samples,
+    /// or if some samples are negative or have no function.
+    pub fn try_truncate_like_flame_graph(
+        &mut self,
+        flame_graph: FlameGraphTruncationSummary,
+    ) -> Result<(), FlameGraphMismatch> {
         let paths = Paths::of(self);
         let nodes = paths.totals[1..].iter().filter(|total| **total >= flame_graph.threshold).count();
         let is_named = (0..self.locations.len() as u32).all(|at| {
@@ -156,10 +164,11 @@ impl PprofBuilder {
         });
         let is_same =
             is_named && flame_graph == FlameGraphTruncationSummary { total: paths.totals[0], nodes, ..flame_graph };
-        if is_same {
-            self.keep(paths, flame_graph.threshold);
+        if !is_same {
+            return Err(FlameGraphMismatch);
         }
-        is_same
+        self.keep(paths, flame_graph.threshold);
+        Ok(())
     }
 
     /// Truncates each stack at the first call tree node whose total is below `least`. A location named `other` replaces the removed part.

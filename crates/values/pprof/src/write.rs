@@ -18,22 +18,35 @@ impl PprofBuilder {
     }
 }
 
+/// Whether [`try_append_pprof_metadata`] accepts a profile in which a location has no function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnsymbolisedLocations {
+    /// Such locations stay as they are.
+    Keep,
+    /// Such locations must be given names, so the profile has to be encoded again.
+    RequireReencoding,
+}
+
+/// The metadata cannot be appended to the encoded profile. Decode the profile into a [`PprofBuilder`] and encode it again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReencodingRequired;
+
 /// Appends the profile-level fields, such as the sample type, to a pprof message that was encoded without them. This completes a query
 /// result much more cheaply than decoding it and encoding it again.
 ///
-/// Returns `false` and leaves the bytes unchanged in these cases, in which the caller must use a [`PprofBuilder`] instead:
+/// # Errors
+/// Returns [`ReencodingRequired`] and leaves the bytes unchanged in these cases:
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
-/// - `reject_unsymbolised_locations` is set and a location has no function.
+/// - A location has no function, and `unsymbolised` is [`UnsymbolisedLocations::RequireReencoding`].
 pub fn try_append_pprof_metadata(
     encoded: &mut Vec<u8>,
-    reject_unsymbolised_locations: bool,
+    unsymbolised: UnsymbolisedLocations,
     metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
-) -> bool {
-    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) =
-        read_top_level(encoded, reject_unsymbolised_locations)
-    else {
-        return false;
+) -> Result<(), ReencodingRequired> {
+    let needs_names = unsymbolised == UnsymbolisedLocations::RequireReencoding;
+    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
+        return Err(ReencodingRequired);
     };
     let meta = metadata_from_timing(coverage);
     let mut fields = Vec::new();
@@ -46,7 +59,7 @@ pub fn try_append_pprof_metadata(
     // Remove the old time fields while inserting the new ones. Protobuf would let a later field win, but `go tool pprof` treats a repeated
     // time field as the start of a second profile.
     encoded.splice(coverage_bytes, fields);
-    true
+    Ok(())
 }
 
 /// What [`try_append_pprof_metadata`] reads from an encoded pprof message before it appends the profile-level fields.

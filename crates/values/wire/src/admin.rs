@@ -311,6 +311,7 @@ pub struct AdminChangeList {
 /// An entry in the history of changes to tenants and tokens. If the stored entry is damaged, only `version` is set, and `action` describes
 /// the damage.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "AdminChange")]
 pub struct AdminChange {
     pub version: u64,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -92,6 +92,7 @@ pub struct BlockExcludedFromMerging {
 
 /// A merge in progress.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MergeStatus")]
 pub struct MergeStatus {
     pub tenant: String,
     /// The compaction level of the block that the merge produces.

@@ -16,9 +16,9 @@ pub struct IngestResponse {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-pub struct RefusalList<R = String> {
+pub struct RefusalList<Reason = String> {
     /// The last 100 cases in which profiles were refused, dropped or changed, newest first.
-    pub discarded: Vec<Refusal<R>>,
+    pub discarded: Vec<Refusal<Reason>>,
     /// The refusals of the last hour, summarised by service and reason, newest first.
     #[serde(default)]
     pub recent: Vec<PushRefusalSummary>,

@@ -94,7 +94,8 @@ impl Querier {
                 if !builder.has_truncation_marker() {
                     return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
                 }
-                Ok::<_, StatusError>(builder.try_truncate_like_flame_graph(expected).then_some((builder, charge)))
+                let is_truncated = builder.try_truncate_like_flame_graph(expected).is_ok();
+                Ok::<_, StatusError>(is_truncated.then_some((builder, charge)))
             };
             if let Some(cut) = run_blocking(move || finish(merged)).await?? {
                 return Ok(cut);

@@ -1,6 +1,7 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
 use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_pprof::UnsymbolisedLocations;
 use flamelake_pprof::{FlameGraphTruncationSummary, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
 
 use super::*;
@@ -88,7 +89,7 @@ proptest! {
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
         let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&top_k).filter(|_| at >= old))));
-        prop_assert!(cut.try_truncate_like_flame_graph(expected(&top_k)));
+        prop_assert!(cut.try_truncate_like_flame_graph(expected(&top_k)).is_ok());
         prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
     }
 
@@ -101,7 +102,7 @@ proptest! {
         // The export can differ from the flame graph of the first round in two ways: flame graphs omit negative values, and a new sample
         // can arrive between the two rounds.
         let top_k = top_k(if is_negative { &after } else { &before }, &filter, 3);
-        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).try_truncate_like_flame_graph(expected(&top_k)));
+        prop_assert!(sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).try_truncate_like_flame_graph(expected(&top_k)).is_err());
     }
 
     #[test]
@@ -111,7 +112,7 @@ proptest! {
         let partial = bytes.clone();
         let built = sum(std::iter::once(bytes.clone())).encode(Some(&meta));
         let decode = |bytes: &[u8]| (<Header as prost::Message>::decode(bytes).unwrap(), pprof_meaning(bytes));
-        if try_append_pprof_metadata(&mut bytes, true, |_| meta.clone()) {
+        if try_append_pprof_metadata(&mut bytes, UnsymbolisedLocations::RequireReencoding, |_| meta.clone()).is_ok() {
             prop_assert_eq!(decode(&bytes), decode(&built));
         } else {
             prop_assert!(partial.is_empty() || pprof_meaning(&partial).iter().any(|sample| sample.ends_with(" 0")));

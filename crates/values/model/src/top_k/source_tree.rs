@@ -12,6 +12,7 @@ use super::node_set::NodeSet;
 use super::{CallTrie, FunctionSumCalculator};
 use crate::function_series::FunctionSelector;
 use crate::function_sums::SelfAndTotalByFunction;
+use crate::tree::{NameId, NodeId, ParentId, SelfValue};
 use crate::tree::{ROOT_NODE, Tree};
 
 /// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
@@ -69,11 +70,11 @@ impl Branch {
 impl PartialCallTree {
     /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
     /// up.
-    pub fn from_values(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
-        let leaves = NodeSet::from_nodes(values.iter().map(|(node, _)| *node), trie.node_count());
+    pub fn from_values(trie: Arc<CallTrie>, nodes_with_self_values: Vec<(NodeId, SelfValue)>) -> Self {
+        let leaves = NodeSet::from_nodes(nodes_with_self_values.iter().map(|(node, _)| *node), trie.node_count());
         let mut sums: Arc<[i64]> = std::iter::repeat_n(0, 1 + leaves.len()).collect();
         let self_values = &mut Arc::make_mut(&mut sums)[1..];
-        for (node, value) in values {
+        for (node, value) in nodes_with_self_values {
             let sum = &mut self_values[leaves.count_before(node) as usize];
             *sum = sum.wrapping_add(value);
         }
@@ -82,8 +83,8 @@ impl PartialCallTree {
 
     /// Like [`from_values`](Self::from_values), but faster, for nodes that are distinct and in ascending order. `self_values` has one value
     /// per node.
-    pub fn from_sorted_values(trie: Arc<CallTrie>, nodes: &[u32], self_values: &[i64]) -> Self {
-        let leaves = NodeSet::from_nodes(nodes.iter().copied(), trie.node_count());
+    pub fn from_sorted_values(trie: Arc<CallTrie>, ascending_nodes: &[NodeId], self_values: &[SelfValue]) -> Self {
+        let leaves = NodeSet::from_nodes(ascending_nodes.iter().copied(), trie.node_count());
         assert_eq!(leaves.len(), self_values.len(), "each node must have exactly one value");
         let sums = std::iter::once(0).chain(self_values.iter().copied()).collect();
         Self::with_leaves(trie, leaves, sums)
@@ -117,8 +118,8 @@ impl PartialCallTree {
     /// Records that the tree's call trie (its paths) belongs to this cache entry, and keeps the entry alive. The cache already counts the
     /// trie's memory, so it no longer counts towards the query's memory limit.
     #[must_use]
-    pub fn with_trie_owned_by_cache(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
-        Self { keeper: Some(cache_entry), ..self }
+    pub fn with_trie_owned_by_cache(self, entry_to_keep_alive: Arc<dyn Any + Send + Sync>) -> Self {
+        Self { keeper: Some(entry_to_keep_alive), ..self }
     }
 
     /// Drops the tree's reference to the cache entry that holds its call trie. Call this before the tree is stored in another cache entry.
@@ -126,17 +127,17 @@ impl PartialCallTree {
         self.keeper = None;
     }
 
-    /// Like [`from_values`](Self::from_values), but also builds the call trie from a source tree in another representation. The source tree
-    /// has `source_node_count` nodes. Its root must be 0, and parents must come before their children.
+    /// Like [`from_values`](Self::from_values), but also builds the call trie from an input tree in another representation. The input tree
+    /// has `input_node_count` nodes. Its root must be 0, and parents must come before their children.
     pub fn new<'a>(
-        mut nodes_with_self_values: Vec<(u32, i64)>,
-        source_node_count: usize,
-        parent_and_name_id_of: impl Fn(u32) -> (u32, u32),
-        text_of_name_id: impl Fn(u32) -> &'a str,
+        mut nodes_with_self_values: Vec<(NodeId, SelfValue)>,
+        input_node_count: usize,
+        parent_and_name_id_of: impl Fn(NodeId) -> (ParentId, NameId),
+        text_of_name_id: impl Fn(NameId) -> &'a str,
     ) -> Self {
         let trie = CallTrie::from_paths_to_nodes(
             &mut nodes_with_self_values,
-            source_node_count,
+            input_node_count,
             parent_and_name_id_of,
             text_of_name_id,
         );
@@ -219,19 +220,19 @@ impl PartialCallTree {
 
     /// Lists `(node, self value)` for the nodes that have a self value, in ascending order. If the tree has only a server's heaviest nodes,
     /// each value includes the totals of the node's omitted children.
-    pub fn node_values(&self) -> impl Iterator<Item = (u32, i64)> + '_ {
+    pub fn node_values(&self) -> impl Iterator<Item = (NodeId, SelfValue)> + '_ {
         self.nodes_with_values().zip(self.self_values())
     }
 
     /// Lists the ids of the nodes that have a self value, in ascending order.
     #[inline]
-    pub fn nodes_with_values(&self) -> impl Iterator<Item = u32> + '_ {
+    pub fn nodes_with_values(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.leaves.iter()
     }
 
     /// Like [`node_values`](Self::node_values), but yields only the self values, without their node ids.
     #[inline]
-    pub fn self_values(&self) -> impl Iterator<Item = i64> + '_ {
+    pub fn self_values(&self) -> impl Iterator<Item = SelfValue> + '_ {
         self.sums.windows(2).map(|sums| sums[1].wrapping_sub(sums[0]))
     }
 
@@ -242,10 +243,10 @@ impl PartialCallTree {
 
     /// Lists the self value and the total of each selected function. The first call computes these sums for all functions, and later calls
     /// reuse them.
-    pub fn function_sums(&self, functions: &FunctionSelector) -> SelfAndTotalByFunction {
+    pub fn function_sums(&self, functions_to_include: &FunctionSelector) -> SelfAndTotalByFunction {
         let names = self.trie.names();
         let sums_of = |name: u32| self.functions.get_or_init(|| self.fold_functions())[name as usize];
-        if let FunctionSelector::Names(wanted) = functions
+        if let FunctionSelector::Names(wanted) = functions_to_include
             && wanted.len() <= names.len() / SEARCHED_SHARE
         {
             let found = wanted.iter().filter_map(|text| Some((text.as_str(), sums_of(names.find(text.as_bytes())?))));
@@ -253,7 +254,7 @@ impl PartialCallTree {
         }
         let all = names.in_order().map(|name| (name, sums_of(name)));
         let found = all.filter(|(_, sums)| *sums != [0; 2]).map(|(name, sums)| (self.trie.name_text(name), sums));
-        SelfAndTotalByFunction::from_sorted(found.filter(|(name, _)| functions.matches(name)))
+        SelfAndTotalByFunction::from_sorted(found.filter(|(name, _)| functions_to_include.matches(name)))
     }
 
     fn fold_functions(&self) -> SumsByName {

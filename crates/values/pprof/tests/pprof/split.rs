@@ -137,7 +137,8 @@ fn groups_that_end_equal_are_merged() {
     let mut decoder = ProfileDecoder::new();
     decoder.decode(&profile, 0).unwrap();
     decoder.validate(&limits()).unwrap();
-    assert_eq!(decoder.normalise(), 5);
+    decoder.normalise();
+    assert_eq!(decoder.normalised_sample_count(), 5);
     let mut split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
     // Simulate relabel rules: drop a group and drop a label.
     split.groups.retain(|group| !group.labels.iter().any(|(_, value)| value == "gone"));
@@ -199,7 +200,8 @@ fn dropped_sample_types_lose_their_column() {
     let types: Vec<String> = decoder.sample_types().map(|(kind, unit)| format!("{kind}:{unit}")).collect();
     assert_eq!(types, ["a:count", "b:bytes", "c:count"]);
     decoder.retain_sample_types(&[true, false]);
-    assert_eq!(decoder.normalise(), 1, "what only the dropped column had is gone");
+    decoder.normalise();
+    assert_eq!(decoder.normalised_sample_count(), 1, "what only the dropped column had is gone");
     let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
     assert_eq!(text(&decoder.build_profile_frames_for_ingesters(&split, ID).unwrap()[0]), "x 1 3");
 }
