@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_api::querier::v1;
 use flamelake_integration_tests::answers::{CPU, TimeRange};
 use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_cpu};
-use flamelake_testkit::tools::check_real_clock_or_skip_test;
+use flamelake_testkit::tools::has_real_clock_or_report_skip;
 use serde_json::{Value, json};
 
 const METHOD: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
@@ -63,7 +63,7 @@ async fn result(client: &Client, id: &str) -> anyhow::Result<Value> {
 
 #[tokio::test]
 async fn later_is_as_now_in_every_format() -> anyhow::Result<()> {
-    if !check_real_clock_or_skip_test("later_is_as_now_in_every_format") {
+    if !has_real_clock_or_report_skip("later_is_as_now_in_every_format") {
         return Ok(());
     }
     let mut server = start_server(&["a", "b"]).await?;
@@ -108,7 +108,7 @@ async fn later_is_as_now_in_every_format() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
-    if !check_real_clock_or_skip_test("what_cannot_be_answered_says_so") {
+    if !has_real_clock_or_report_skip("what_cannot_be_answered_says_so") {
         return Ok(());
     }
     let mut server = start_server(&["a"]).await?;

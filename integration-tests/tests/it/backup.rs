@@ -27,7 +27,7 @@ pub(crate) fn folder(path: &Path) -> StorageSettings {
 }
 
 fn bucket(store: &TestObjectStore) -> StorageSettings {
-    store.server_flags().map(str::to_owned).collect()
+    store.flamelake_storage_flags().map(str::to_owned).collect()
 }
 
 /// Runs `flamelake admin WORDS` on a storage and its backup, and returns the output. If the command fails, the error contains the output.
@@ -321,7 +321,7 @@ async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
         return Ok(());
     };
     for name in ["a", "b"] {
-        cluster.add_with_flags(name, "all", &minio.server_flags().collect::<Vec<_>>()).await?;
+        cluster.add_with_flags(name, "all", &minio.flamelake_storage_flags().collect::<Vec<_>>()).await?;
     }
     let clients = [cluster.client("a"), cluster.client("b")];
     let to = tempfile::tempdir()?;

@@ -40,7 +40,7 @@ time.sleep(1)
 
 #[tokio::test]
 async fn the_python_sdk_pushes() -> anyhow::Result<()> {
-    if !tools::check_real_clock_or_skip_test("the_python_sdk_pushes") {
+    if !tools::has_real_clock_or_report_skip("the_python_sdk_pushes") {
         return Ok(());
     }
     let server = Server::start(ServerOptions::new()).await?;

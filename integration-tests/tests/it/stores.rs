@@ -26,7 +26,7 @@ async fn keeps_the_ledger(who: &str, kind: ObjectStoreKind) -> anyhow::Result<()
     // Pods often have `SERVICE_ACCOUNT` set. The Google Cloud Storage client must not mistake its value for the path of a key file.
     let options = ServerOptions::new()
         .high_rate_limits()
-        .flags(store.server_flags())
+        .flags(store.flamelake_storage_flags())
         .flags(quick)
         .env("SERVICE_ACCOUNT", "default");
     let mut server = Server::start(options).await?;

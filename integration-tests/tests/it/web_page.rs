@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use flamelake_integration_tests::{Server, ServerOptions, server};
-use flamelake_testkit::tools::{check_real_clock_or_skip_test, skip_test_for_missing_tool};
+use flamelake_testkit::tools::{has_real_clock_or_report_skip, skip_test_for_missing_tool};
 
 /// The test runner, relative to the folder `web`.
 const PLAYWRIGHT: &str = "node_modules/@playwright/test/cli.js";
@@ -84,7 +84,7 @@ fn people_sign_in_at_their_provider() -> anyhow::Result<()> {
 
 /// Runs one project of `web/playwright.config.mjs`. The project starts its own servers from the binary under test.
 fn run_browser_tests(project: &str) -> anyhow::Result<()> {
-    if !check_real_clock_or_skip_test(project) {
+    if !has_real_clock_or_report_skip(project) {
         return Ok(());
     }
     let web = flamelake_testkit::cargo_package_dir().join("../web");

@@ -132,7 +132,7 @@ pub(crate) async fn describe_last_run(queries: &QueryClient) -> Option<String> {
         &queries.selector,
         [from - length, from],
     );
-    let total = queries.client().fetch_cost_report(&request).await.ok()?.total;
+    let total = queries.client().fetch_aggregated_report(&request).await.ok()?.total;
     (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, format_utc(total.last_ms)))
 }
 

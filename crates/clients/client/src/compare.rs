@@ -2,10 +2,10 @@
 
 use anyhow::anyhow;
 use flamelake_analysis::compare::{Comparison, LanguageRuntimeActivity, ProfileComparisonOptions};
-use flamelake_analysis::kind::group_types_by_measurement;
+use flamelake_analysis::kind::group_equivalent_profile_types;
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_runtime::boxed;
-use flamelake_wire::compare::{CompareRequest, ComparisonSelection, TimeRange, TimestampOrTimeExpression};
+use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimeRange, TimestampOrTimeExpression};
 use reqwest::Method;
 use serde_json::json;
 
@@ -37,16 +37,16 @@ pub struct ComparisonSide {
 /// Compares the profiles that `baseline` selects with those that `candidate` selects. The request goes to the server of `candidate`.
 /// Returns `None` if neither selects any profiles.
 #[boxed]
-pub async fn compare_profile_selections(
+pub async fn compare_if_any_profiles(
     baseline: &QueryClient,
     candidate: &QueryClient,
     options: &ProfileComparisonOptions,
 ) -> anyhow::Result<Option<ComparedProfiles>> {
-    let mut types = candidate.find_profile_types_for_query().await?;
+    let mut types = candidate.resolve_profile_type_ids().await?;
     if types.is_empty() {
-        types = baseline.find_profile_types_for_query().await?;
+        types = baseline.resolve_profile_type_ids().await?;
     }
-    let Some(kind) = group_types_by_measurement(&types).pop() else { return Ok(None) };
+    let Some(kind) = group_equivalent_profile_types(&types).pop() else { return Ok(None) };
     // Send the name of the measurement, such as `cpu`, instead of a profile type ID. The baseline and the candidate may store the same
     // measurement under different IDs.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
@@ -67,7 +67,7 @@ pub async fn compare_profile_selections(
 /// interrupts.
 pub fn format_stack_filter_for_comparison(filter: &StackFilter) -> String {
     let collectors =
-        filter.is_own_only.then(|| format_filter_term("as_own", &LanguageRuntimeActivity::garbage_collector_regex()));
+        filter.is_own_only.then(|| format_filter_term("as_own", &LanguageRuntimeActivity::gc_function_name_regex()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()
 }
 
@@ -108,9 +108,9 @@ impl Client {
 
 /// Builds the part of the request that selects the baseline or the candidate. Times are sent as Unix milliseconds; the server infers that
 /// unit from their 13 digits.
-fn side(selector: &str, ranges: &[[i64; 2]]) -> ComparisonSelection {
+fn side(selector: &str, ranges: &[[i64; 2]]) -> ComparisonSideRequest {
     let to_moments = |range: &[i64; 2]| range.map(|ms| TimestampOrTimeExpression::Text(ms.to_string()));
     let [from, until] = to_moments(ranges.first().unwrap_or(&[0; 2]));
     let more = ranges.iter().skip(1).map(to_moments).map(|[from, until]| TimeRange { from, until }).collect();
-    ComparisonSelection { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
+    ComparisonSideRequest { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
 }

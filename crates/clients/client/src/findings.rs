@@ -1,7 +1,7 @@
 //! The client for `/api/v1/findings` and `/api/v1/releases`.
 
 use bytes::Bytes;
-use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
+use flamelake_analysis::finding::{Finding, FindingList, ReleasesResponse};
 use flamelake_config::mask_url_credentials;
 use flamelake_runtime::boxed;
 use flamelake_wire::parameters::{FindingParameters, to_urlencoded_form};
@@ -29,7 +29,7 @@ pub struct FindingsRequest {
 }
 
 /// Returns the URL parameters that open a finding's evidence in the web UI.
-pub fn finding_page_url_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
+pub fn evidence_link_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
 
@@ -64,7 +64,11 @@ impl Client {
 
     /// Lists the releases of a service. If `only_version` is given, the list contains only the release with that version.
     #[boxed]
-    pub async fn fetch_releases(&self, service: &str, only_version: Option<&str>) -> Result<ReleaseList, CallError> {
+    pub async fn fetch_releases(
+        &self,
+        service: &str,
+        only_version: Option<&str>,
+    ) -> Result<ReleasesResponse, CallError> {
         let service = service.to_owned();
         let version = only_version.unwrap_or_default().to_owned();
         self.fetch_findings(Method::GET, "releases", FindingParameters { service, version, ..Default::default() }).await

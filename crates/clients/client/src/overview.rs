@@ -72,7 +72,7 @@ impl Client {
 }
 
 /// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `query`.
-pub fn format_cli_command(query: &ProfileQueryLink) -> String {
+pub fn top_or_diff_command(query: &ProfileQueryLink) -> String {
     let mut words = vec!["flamelake", if query.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&query.service, &query.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
     let [from, until] = [query.from_ms / 1000, (query.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
@@ -95,7 +95,7 @@ pub fn format_reason_for_empty_result(reason: &EmptyResultReason, escape: impl F
     let steps = reason
         .steps
         .iter()
-        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&format_cli_command(&step.to))));
+        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&top_or_diff_command(&step.to))));
     escape(&reason.text) + &String::from_iter(steps)
 }
 
@@ -120,6 +120,6 @@ mod tests {
             until_ms: 2_500,
             ..ProfileQueryLink::default()
         };
-        assert_eq!(format_cli_command(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
+        assert_eq!(top_or_diff_command(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
     }
 }

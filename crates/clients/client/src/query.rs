@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_analysis::joined_report::join_consecutive_reports;
-use flamelake_analysis::kind::{group_types_by_measurement, resolve_profile_types};
+use flamelake_analysis::kind::{group_equivalent_profile_types, resolve_profile_types};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_api::querier::v1::{
@@ -32,7 +32,7 @@ use self::merge::merge_pieces;
 use crate::functions::{FunctionSearch, FunctionSearchResponse};
 use crate::http::FORM_TYPE;
 use crate::overview::format_reason_for_empty_result;
-use crate::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX, escape_regex};
+use crate::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
@@ -157,7 +157,7 @@ impl QueryClient {
     /// thing. Without `wanted_type`, the result is CPU time, or the only measurement that the profiles have. The list is empty if no
     /// profiles are selected.
     #[boxed]
-    pub async fn find_profile_types_for_query(&self) -> anyhow::Result<Vec<String>> {
+    pub async fn resolve_profile_type_ids(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();
         let types = if is_full_profile_type_id(name) {
             Vec::new()
@@ -169,7 +169,9 @@ impl QueryClient {
             Ok(found) if !found.is_empty() || types.is_empty() => return Ok(found),
             _ if name.is_empty() => format!("there are no CPU profiles: specify another type with --type:\n  {all}"),
             Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
-            Err(error) => several_types(name, &error.candidates.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
+            Err(error) => {
+                several_types(name, &error.candidates.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>())
+            }
         };
         // Ask the server why no profiles of this type were found. For example, only series with other labels may have the type, or the
         // service's SDK may not be configured to send it.
@@ -185,7 +187,7 @@ impl QueryClient {
     /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.
     #[boxed]
     pub async fn resolve_single_profile_type(&self) -> anyhow::Result<Option<String>> {
-        let mut types = self.find_profile_types_for_query().await?;
+        let mut types = self.resolve_profile_type_ids().await?;
         if types.len() > 1 {
             return Err(UsageError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
         }
@@ -211,18 +213,17 @@ impl QueryClient {
             self.joined_report(request, pieces).await?
         };
         if report.profile_types.is_empty() {
-            self.find_profile_types_for_query().await?;
+            self.resolve_profile_type_ids().await?;
         }
         Ok(report)
     }
 
     async fn single_report(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
-        match self.client.fetch_cost_report(request).await {
+        match self.client.fetch_aggregated_report(request).await {
             Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
                 // The server rejected the request, perhaps because of the profile type. Resolve the type on the client too. If that fails,
                 // return the client's error, because it names the command-line flag to use.
-                let about_type =
-                    self.find_profile_types_for_query().await.err().filter(anyhow::Error::is::<UsageError>);
+                let about_type = self.resolve_profile_type_ids().await.err().filter(anyhow::Error::is::<UsageError>);
                 Err(about_type.unwrap_or_else(|| UsageError(message).into()))
             }
             other => Ok(other?),
@@ -238,13 +239,13 @@ impl QueryClient {
         if complete.profile_type.is_empty() {
             // Choose the default profile type here, once. The time range is split into several requests, and the server could choose a
             // different type for each.
-            let kind = group_types_by_measurement(&self.find_profile_types_for_query().await?).pop();
+            let kind = group_equivalent_profile_types(&self.resolve_profile_type_ids().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
         }
-        if complete.include.contains(&OptionalReportPart::Series)
-            && !complete.include.contains(&OptionalReportPart::Sums)
+        if complete.include.contains(&ProfileReportSection::Series)
+            && !complete.include.contains(&ProfileReportSection::Sums)
         {
-            complete.include.push(OptionalReportPart::Sums);
+            complete.include.push(ProfileReportSection::Sums);
         }
         let mut reports = Vec::new();
         for range in pieces {
@@ -260,7 +261,7 @@ impl QueryClient {
         if self.wanted_type.is_none() {
             return Ok(Some(self.selector.clone()));
         }
-        let types = self.find_profile_types_for_query().await?;
+        let types = self.resolve_profile_type_ids().await?;
         Ok((!types.is_empty()).then(|| with_types(&self.selector, &types)))
     }
 
@@ -308,7 +309,7 @@ impl QueryClient {
     /// Returns the average value of a profile type over the time range. It is meant for types that measure a current level, such as memory
     /// in use. It uses Pyroscope's `SelectSeries`, as a fallback for servers without `/api/v1/readings`.
     #[boxed]
-    pub async fn fetch_average_over_range(&self, profile_type: &str) -> anyhow::Result<f64> {
+    pub async fn fetch_average_profile_total(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
         // Request a single data point at the end of the range, with `step` set to the length of the range. A point covers the `step`
         // seconds before it, both ends included, so this point covers exactly the range.
@@ -334,7 +335,7 @@ impl QueryClient {
         is_regex: bool,
         limit: usize,
     ) -> anyhow::Result<FunctionSearchResponse> {
-        let types = if self.wanted_type.is_some() { self.find_profile_types_for_query().await? } else { Vec::new() };
+        let types = if self.wanted_type.is_some() { self.resolve_profile_type_ids().await? } else { Vec::new() };
         let mut found = FunctionSearchResponse::default();
         for range in self.split_range_by_max_query_length()? {
             let search = FunctionSearch { text: name_pattern, is_regex, limit, selector: &self.selector, range };

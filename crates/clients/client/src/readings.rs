@@ -6,7 +6,7 @@ use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_config::mask_url_credentials;
 use flamelake_model::function_series::SelfOrTotal;
 use flamelake_runtime::boxed;
-pub use flamelake_wire::parameters::OptionalReportPart;
+pub use flamelake_wire::parameters::ProfileReportSection;
 use flamelake_wire::parameters::{ProfileReportParameters, SampleFilterParameters, to_urlencoded_form};
 use reqwest::Method;
 
@@ -37,7 +37,7 @@ pub struct CostReportRequest {
     /// The cost by which functions are ranked.
     pub by: SelfOrTotal,
     /// The parts that the report must contain.
-    pub include: Vec<OptionalReportPart>,
+    pub include: Vec<ProfileReportSection>,
     /// The exact names of the functions to list. If the report includes callers or callees, they are those of the first function.
     pub functions: Vec<String>,
     /// A regular expression that the whole name of a listed function must match.
@@ -69,7 +69,7 @@ impl CostReportRequest {
             from: format_time(self.range[0]),
             until: format_time(self.range[1]),
             group_by: self.group_by.clone(),
-            include: self.include.iter().map(|part| part.name()).collect(),
+            include: self.include.iter().map(|part| part.parameter_value()).collect(),
             step: self.step_ms.map(|ms| format!("{ms}ms")).unwrap_or_default(),
             limit: self.limit.map(|limit| limit.min(TABLE_ROWS_MAX).to_string()).unwrap_or_default(),
             by: if self.by == SelfOrTotal::Own { "self" } else { "total" }.to_owned(),
@@ -91,7 +91,10 @@ pub(crate) fn format_time(ms: i64) -> String {
 impl Client {
     /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
     #[boxed]
-    pub async fn fetch_cost_report(&self, request: &CostReportRequest) -> Result<AggregatedProfileReport, CallError> {
+    pub async fn fetch_aggregated_report(
+        &self,
+        request: &CostReportRequest,
+    ) -> Result<AggregatedProfileReport, CallError> {
         let response =
             self.send(Method::POST, READINGS_PATH, &[("content-type", FORM_TYPE)], request.form().into()).await?;
         if lacks_route(response.status().as_u16(), content_type(&response)) {
@@ -119,8 +122,11 @@ pub fn escape_regex(text: &str) -> String {
 }
 
 /// Returns a row's total cost as a fraction of the root's, from 0 to 1.
-pub fn share_of_root(row: &CallerOrCalleeRow, rows_in_preorder: &[CallerOrCalleeRow]) -> f64 {
-    rows_in_preorder.first().filter(|root| root.total.value != 0.0).map_or(0.0, |root| row.total.value / root.total.value)
+pub fn total_share_of_root(row: &CallerOrCalleeRow, rows_in_preorder: &[CallerOrCalleeRow]) -> f64 {
+    rows_in_preorder
+        .first()
+        .filter(|root| root.total.value != 0.0)
+        .map_or(0.0, |root| row.total.value / root.total.value)
 }
 
 /// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root
@@ -135,7 +141,7 @@ pub fn prune_call_tree(tree: &[CallerOrCalleeRow], depth_max: usize, share_min: 
         }
         let is_within = match row.depth {
             0 => row.total.value != 0.0,
-            depth => depth <= depth_max && share_of_root(row, tree) + SLACK >= share_min,
+            depth => depth <= depth_max && total_share_of_root(row, tree) + SLACK >= share_min,
         };
         omitted_at = (!is_within).then_some(row.depth);
         is_within
@@ -153,7 +159,7 @@ mod tests {
             group_by: vec!["pod".to_owned()],
             step_ms: Some(1_500),
             limit: Some(usize::MAX),
-            include: vec![OptionalReportPart::Series, OptionalReportPart::Callers],
+            include: vec![ProfileReportSection::Series, ProfileReportSection::Callers],
             regex: Some(escape_regex("a.(*b)<c>")),
             ..CostReportRequest::new("cpu", "{}", [1, 1_795_359_600_000])
         };

@@ -2,7 +2,7 @@
 
 use flamelake_analysis::amount::format_count_with_noun;
 use flamelake_runtime::boxed;
-use flamelake_wire::pushes::{PushOutcome, PushRefusalSummary, RefusalList};
+use flamelake_wire::pushes::{PushOutcome, RefusalList, RefusedProfileTally};
 
 use crate::Client;
 
@@ -13,23 +13,28 @@ const NAMED_MAX: usize = 3;
 
 /// The pushes that the server rejected in the last hour, newest first. Older servers report none.
 #[derive(Clone, Debug)]
-pub struct RefusedPushes(Vec<PushRefusalSummary>);
+pub struct RefusedPushes(Vec<RefusedProfileTally>);
 
 impl RefusedPushes {
     /// Describes the pushed profiles that the server did not store, or returns `None` if it stored all. If `only_services` is not empty, the
     /// description covers only those services, and pushes whose service is unknown. `escape_untrusted` is applied to untrusted text.
-    pub fn describe_unstored_profiles(&self, only_services: &[String], escape_untrusted: impl Fn(&str) -> String) -> Option<String> {
+    pub fn describe_unstored_profiles(
+        &self,
+        only_services: &[String],
+        escape_untrusted: impl Fn(&str) -> String,
+    ) -> Option<String> {
         let is_wanted = |name: &String| only_services.is_empty() || name.is_empty() || only_services.contains(name);
         let lost = self.0.iter().filter(|one| one.outcome != PushOutcome::Stored && is_wanted(&one.service_name));
-        let mut sentences: Vec<String> = lost.clone().take(NAMED_MAX).map(|one| describe(one, &escape_untrusted)).collect();
+        let mut sentences: Vec<String> =
+            lost.clone().take(NAMED_MAX).map(|one| describe(one, &escape_untrusted)).collect();
         let more = lost.count() - sentences.len();
         sentences.extend((more > 0).then(|| format!("{DISCARDED_PATH} and the web UI list {more} more.")));
         (!sentences.is_empty()).then(|| sentences.join("\n"))
     }
 }
 
-fn describe(refusal: &PushRefusalSummary, quote: impl Fn(&str) -> String) -> String {
-    let PushRefusalSummary { service_name, reason, profiles, message, remedy, .. } = refusal;
+fn describe(refusal: &RefusedProfileTally, quote: impl Fn(&str) -> String) -> String {
+    let RefusedProfileTally { service_name, reason, profiles, message, remedy, .. } = refusal;
     let outcome = if refusal.outcome == PushOutcome::Refused { "refused" } else { "dropped" };
     let count = format_count_with_noun(profiles, "profile");
     let service = if service_name.is_empty() { "an unknown service".to_owned() } else { quote(service_name) };

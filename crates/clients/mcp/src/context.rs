@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 use futures::future::try_join_all;
 
 use crate::error::ToolError;
@@ -62,7 +62,7 @@ impl Context {
 
     /// Fetches a cost report from the server: the total cost of the selected profiles, and the tables that `request` asks for.
     pub(crate) async fn report(&self, request: &CostReportRequest) -> Result<AggregatedProfileReport, ToolError> {
-        Ok(self.client.fetch_cost_report(request).await?)
+        Ok(self.client.fetch_aggregated_report(request).await?)
     }
 
     /// Returns the report for each request, in the same order.
@@ -81,7 +81,7 @@ impl Context {
     /// request is ignored.
     pub(crate) async fn locations(&self, profiles: &Profiles) -> SourceLocations {
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Places],
+            include: vec![ProfileReportSection::Places],
             limit: Some(PLACES_MAX),
             ..profiles.request()
         };

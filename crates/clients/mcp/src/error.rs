@@ -50,7 +50,7 @@ mod tests {
     async fn a_server_without_readings_is_told_apart() {
         let client = Client::in_process(Router::new(), None);
         assert!(
-            ToolError::from(client.fetch_cost_report(&CostReportRequest::default()).await.unwrap_err())
+            ToolError::from(client.fetch_aggregated_report(&CostReportRequest::default()).await.unwrap_err())
                 .0
                 .contains("upgrade it")
         );

@@ -2,7 +2,7 @@
 
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::reading_text::{
-    format_aggregation_details, is_average_of_several_processes, rounded_average_or_sample_sum,
+    format_aggregation_details, is_average_of_several_processes, value_in_sample_unit,
 };
 use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal};
 use serde_json::{Value, json};
@@ -30,7 +30,7 @@ pub(crate) fn explain_part(part: &CostWithShareOfTotal, whole: &AggregatedProfil
 /// Converts a cost to a JSON number in the profile type's own unit, such as bytes or nanoseconds. For an average it is `value`, rounded.
 /// For a rate or a sum it is `sum`, the sum of the sample values.
 pub(crate) fn cost(measure: AggregationMethod, sum: i64, value: f64) -> Value {
-    json!(rounded_average_or_sample_sum(measure, sum, value) as f64)
+    json!(value_in_sample_unit(measure, sum, value) as f64)
 }
 
 /// Rounds a rate, an average or a sum for structured content. Digits before the decimal point are always kept.

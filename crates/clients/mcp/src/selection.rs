@@ -1,9 +1,7 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
 use flamelake_analysis::kind::AmbiguousProfileType;
-use flamelake_analysis::kind::{
-    group_types_by_measurement, resolve_profile_types, warning_if_allocations_replace_inuse,
-};
+use flamelake_analysis::kind::{allocation_fallback_warning, group_equivalent_profile_types, resolve_profile_types};
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_config::find_most_similar;
@@ -111,9 +109,9 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
             let type_id = match &stored_types[..] {
                 // The assistant asked for `memory`, but that matched allocation profiles and not memory in use. The server warns about this
                 // only if it resolves the name itself, so send the name instead of the type ID.
-                _ if warning_if_allocations_replace_inuse(name, &stored_types).is_some() => name.to_owned(),
+                _ if allocation_fallback_warning(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
-                several if name.is_empty() => group_types_by_measurement(several).remove(0).name,
+                several if name.is_empty() => group_equivalent_profile_types(several).remove(0).name,
                 _ => name.to_owned(),
             };
             return Ok(Profiles { type_id, stored_types, ..profiles });

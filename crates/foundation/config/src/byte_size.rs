@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flamelake_model::multiply_decimal;
+use flamelake_model::multiply_decimal_floor;
 
 /// A size in bytes. `KiB`, `MiB`, … (or `Ki`, `Mi`) are powers of 1024. `KB`, `MB`, … (or `K`, `M`) are powers of 1000.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -15,7 +15,7 @@ impl ByteSize {
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-        multiply_decimal(number, unit_bytes(unit.trim())?).map(Self)
+        multiply_decimal_floor(number, unit_bytes(unit.trim())?).map(Self)
     }
 
     /// The size as a `usize`, saturating on overflow.

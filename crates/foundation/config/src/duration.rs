@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_model::multiply_decimal;
+use flamelake_model::multiply_decimal_floor;
 
 /// The units for formatting, largest first. `w` and `y` are accepted only as input.
 const UNITS: [(&str, u64); 7] = [
@@ -28,7 +28,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
         let (unit, after) = after.split_at(after.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(after.len()));
-        nanos = nanos.checked_add(multiply_decimal(number, unit_nanos(unit)?)?)?;
+        nanos = nanos.checked_add(multiply_decimal_floor(number, unit_nanos(unit)?)?)?;
         rest = after;
     }
     (nanos <= i64::MAX as u64).then(|| Duration::from_nanos(nanos))

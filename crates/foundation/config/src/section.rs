@@ -30,8 +30,13 @@ pub fn join_doc_comment_lines(lines: &[&str]) -> String {
 /// Returns the alternative names of a configuration key. These are `declared_aliases` and, if the key's section has a YAML block,
 /// `<block>.<field>`, such as `limits.retention-period`.
 #[doc(hidden)]
-pub fn list_config_key_aliases(yaml_section_name: Option<&str>, field_name: &str, declared_aliases: &[&str]) -> Vec<String> {
-    let in_block = yaml_section_name.map(|yaml_section_name| crate::normalise_key(&format!("{yaml_section_name}.{field_name}")));
+pub fn list_config_key_aliases(
+    yaml_section_name: Option<&str>,
+    field_name: &str,
+    declared_aliases: &[&str],
+) -> Vec<String> {
+    let in_block =
+        yaml_section_name.map(|yaml_section_name| crate::normalise_key(&format!("{yaml_section_name}.{field_name}")));
     declared_aliases.iter().map(|alias| (*alias).to_owned()).chain(in_block).collect()
 }
 

@@ -116,7 +116,7 @@ impl TenantLimits {
     }
 
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
-    pub fn validate_limit_from_admin_api(
+    pub fn validate_override_and_resolve_name(
         &self,
         limit_name: &str,
         new_value: Option<&str>,
@@ -150,7 +150,7 @@ impl TenantLimits {
 
     /// Checks that a tenant's limits from the admin API are consistent with each other, before they are stored. For example,
     /// `hourly_retention_period` must not be shorter than `retention_period`. The error is a message for the user.
-    pub fn validate_consistency_of_admin_overrides(
+    pub fn validate_retention_overrides(
         &self,
         tenant: &TenantId,
         values_by_limit_name: &BTreeMap<String, String>,
@@ -181,7 +181,7 @@ impl TenantLimits {
     }
 
     /// Lists the name, the value and the source of each limit of a tenant: `api`, `file` or `default`.
-    pub fn list_names_values_and_sources(&self, tenant: &TenantId) -> Vec<EffectiveLimit> {
+    pub fn effective_limits(&self, tenant: &TenantId) -> Vec<EffectiveLimit> {
         let texts = self.for_tenant(tenant).texts();
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {

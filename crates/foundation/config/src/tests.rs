@@ -282,8 +282,7 @@ fn a_second_retention_below_the_first_is_refused() {
     let limits = TenantLimits::open(Limits::default(), None).unwrap();
     let tenant = flamelake_model::TenantId::anonymous();
     let set = |text: &str| {
-        limits
-            .validate_consistency_of_admin_overrides(&tenant, &[("hourly_retention_period".into(), text.into())].into())
+        limits.validate_retention_overrides(&tenant, &[("hourly_retention_period".into(), text.into())].into())
     };
     assert!(set("13d").is_err() && set("400d").is_ok());
 }

@@ -37,7 +37,7 @@ struct Monitor {
 
 impl MemoryPressure {
     /// Creates an instance that never reports memory pressure.
-    pub fn unlimited() -> Self {
+    pub fn disabled() -> Self {
         Self(None)
     }
 
@@ -71,7 +71,7 @@ impl MemoryPressure {
     ///
     /// `bytes_to_allocate`, the size of the caller's next allocation, only decides when to measure again. Measuring takes a few
     /// microseconds, so while the process is below the limit, it is done once per 1 MiB of such allocations.
-    pub fn exceeded_limit_in_bytes(&self, bytes_to_allocate: u64) -> Option<u64> {
+    pub fn limit_bytes_if_exceeded(&self, bytes_to_allocate: u64) -> Option<u64> {
         let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
         let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate)
             >= MEASURE_EVERY_BYTES;
@@ -99,12 +99,12 @@ mod tests {
         let seen = Arc::clone(&resident);
         let pressure = MemoryPressure::with_limit_and_usage_probe(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
-        assert_eq!(pressure.exceeded_limit_in_bytes(1), None, "not looked at yet");
-        assert_eq!(pressure.exceeded_limit_in_bytes(MEASURE_EVERY_BYTES), Some(100));
-        assert_eq!(pressure.exceeded_limit_in_bytes(1), Some(100));
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), None, "not looked at yet");
+        assert_eq!(pressure.limit_bytes_if_exceeded(MEASURE_EVERY_BYTES), Some(100));
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), Some(100));
         resident.store(99, Ordering::Relaxed);
-        assert_eq!(pressure.exceeded_limit_in_bytes(1), None, "looked at each time while it is high");
-        assert_eq!(MemoryPressure::unlimited().exceeded_limit_in_bytes(u64::MAX), None);
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), None, "looked at each time while it is high");
+        assert_eq!(MemoryPressure::disabled().limit_bytes_if_exceeded(u64::MAX), None);
     }
 
     #[test]

@@ -180,7 +180,7 @@ impl QueryMemoryBudget {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
         let memory = QueryMemoryAccount(Some((Arc::clone(self), Arc::clone(&attempt))));
-        let output = attempt.dropped.run_until_cancelled(memory.charge_future(async { work().await })).await;
+        let output = attempt.dropped.run_until_cancelled(memory.scope(async { work().await })).await;
         attempt.is_done.store(output.is_some(), Ordering::Relaxed);
         output
     }
@@ -261,18 +261,18 @@ impl QueryMemoryBudget {
 
 impl QueryMemoryAccount {
     /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
-    /// do not inherit it; pass it on with [`charge_future`](Self::charge_future).
+    /// do not inherit it; pass it on with [`scope`](Self::scope).
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
     /// Runs `future` with this account as the [`current`](Self::current) one.
-    pub fn charge_future<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 
     /// Whether the query was restarted for lack of memory. If so, it should save memory even at the cost of time.
-    pub fn should_save_memory(&self) -> bool {
+    pub fn should_minimise_memory_use(&self) -> bool {
         self.0.as_ref().is_some_and(|(_, attempt)| attempt.is_frugal)
     }
 }

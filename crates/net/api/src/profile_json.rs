@@ -68,7 +68,7 @@ impl Writer {
         let mut open_list = 0;
         let mut seen = 0_u32;
         while !reader.is_empty() {
-            let (number, wire) = reader.tag()?;
+            let (number, wire) = reader.read_tag()?;
             let (name, kind) = *fields.get(number as usize - 1).ok_or("the profile has an unknown protobuf field")?;
             if matches!((kind, reader.rest), (Numbers { .. }, [0, ..])) {
                 reader.bytes()?;

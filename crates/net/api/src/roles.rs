@@ -13,15 +13,15 @@ pub mod meter;
 
 pub use self::derived::{BlockPendingProfileRemoval, ProfileRemovalListener};
 pub use self::ingester::{
-    AppendRequest, FlushedLogPosition, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
-    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForPushes, IngestersForQueries,
-    ProfileToAppend, SoleIngester,
+    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
+    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,
+    StandaloneIngester, WalFlushWatermark,
 };
-pub use self::member::ClusterMemberHandle;
+pub use self::member::NamedMemberClient;
 pub use self::own_code::OwnCodeRuleStore;
 pub use self::queries::{
-    LabelGroupTotal, ProfileQueryRunner, QueryPriority, StacktraceMerger, TimeRangeEmptinessQuery,
-    TimeWindowTotalsQuery, TimeWindowTotalsReader,
+    LabelGroupTotal, ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
+    StacktraceMerger,
 };
 pub use self::source_maps::{SourceMapLookup, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};

@@ -33,7 +33,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
 /// Moves the credentials of Datadog's profilers into the `Authorization` and tenant headers (docs/agents.md#datadog). These profilers
 /// cannot set custom headers. Some send the user and password of their URL, the Java profiler sends `DD_API_KEY`, and the Node.js profiler
 /// sends only `DD_EXTERNAL_ENV`.
-pub fn translate_datadog_credentials(headers: &mut HeaderMap, tenancy: TenancyMode) {
+pub fn normalise_datadog_auth_headers(headers: &mut HeaderMap, tenancy: TenancyMode) {
     let key = headers.remove("dd-api-key");
     let environment = headers.remove("datadog-external-env");
     let entries = environment.iter().flat_map(|value| value.as_bytes().split(|byte| *byte == b','));

@@ -89,7 +89,7 @@ impl TenantRemovalDetector {
     }
 
     /// Fails if one of the tenants has been removed since the request was admitted.
-    pub fn ensure_no_tenant_removed(&self) -> Result<(), StatusError> {
+    pub fn check_tenants_still_exist(&self) -> Result<(), StatusError> {
         match self
             .gate
             .as_ref()

@@ -64,7 +64,7 @@ pub struct AccessGuard {
 }
 
 /// Information about a request that only the listening port can provide, such as its route and its origin.
-pub trait RequestRouteAndOrigin {
+pub trait RequestTransportInfo {
     /// Whether a route matches the path.
     fn is_routed(&self) -> bool;
 
@@ -120,7 +120,7 @@ impl AccessGuard {
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. `operators` decides which clients may also
     /// delete data and administer the server.
-    pub fn without_tokens(
+    pub fn without_authentication(
         operators: OperatorAccessPolicy,
         access_for_path: fn(&str) -> RequiredAccess,
         metrics_registry: &Registry,
@@ -144,7 +144,7 @@ impl AccessGuard {
     }
 
     /// Also accepts the sessions of signed-in users, which `session_cipher` decrypts. `None` means that single sign-on is disabled.
-    pub fn with_sign_on(self, session_cipher: Option<Arc<SignInSessionCipher>>) -> Self {
+    pub fn with_session_cipher(self, session_cipher: Option<Arc<SignInSessionCipher>>) -> Self {
         Self { sign_on: session_cipher, ..self }
     }
 
@@ -169,7 +169,7 @@ impl AccessGuard {
         &self,
         tenancy: TenancyMode,
         request: &Request<B>,
-        transport: &impl RequestRouteAndOrigin,
+        transport: &impl RequestTransportInfo,
     ) -> Result<AdmittedRequest, StatusError> {
         let required = (self.access)(request.uri().path());
         // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
@@ -251,7 +251,7 @@ impl AccessGuard {
         admitted: Result<CallerIdentity, StatusError>,
         facts: RequestFacts,
         headers: &HeaderMap,
-        transport: &impl RequestRouteAndOrigin,
+        transport: &impl RequestTransportInfo,
     ) -> Result<CallerIdentity, StatusError> {
         let RequestFacts { tenancy, required, hides_tenant } = facts;
         let caller = admitted.as_ref().ok();
@@ -427,7 +427,7 @@ impl AccessGuard {
         &self,
         required: RequiredAccess,
         headers: &HeaderMap,
-        transport: &impl RequestRouteAndOrigin,
+        transport: &impl RequestTransportInfo,
     ) -> Result<CallerIdentity, StatusError> {
         let is_for_operators = match required {
             RequiredAccess::Needs(right) => right.is_operator_only(),
@@ -447,7 +447,7 @@ impl AccessGuard {
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
-    fn check_operator(&self, transport: &impl RequestRouteAndOrigin) -> Result<(), &'static str> {
+    fn check_operator(&self, transport: &impl RequestTransportInfo) -> Result<(), &'static str> {
         match self.operators {
             OperatorAccessPolicy::Everybody => Ok(()),
             OperatorAccessPolicy::Local => transport.check_local(),
@@ -458,7 +458,7 @@ impl AccessGuard {
     fn visible_tenants(
         &self,
         tenancy: TenancyMode,
-        transport: &impl RequestRouteAndOrigin,
+        transport: &impl RequestTransportInfo,
         token: Option<&Identity>,
     ) -> VisibleTenants {
         match (&self.tokens, token) {

@@ -1,7 +1,7 @@
 //! Authentication and authorisation: tenants, tokens, rights, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
 //!
 //! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`AccessGuard`] to
-//! every request, and the server binds the steps of [`SignOn`] to paths.
+//! every request, and the server binds the steps of [`SingleSignOnService`] to paths.
 
 mod tenant;
 mod rights;
@@ -18,16 +18,16 @@ mod sign_on;
 
 pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
-pub use credentials::{find_cookie, translate_datadog_credentials};
+pub use credentials::{find_cookie, normalise_datadog_auth_headers};
 pub use gate::{
     AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind,
     token_like_words_in_header,
 };
-pub use guard::{AccessGuard, AdmittedRequest, OperatorAccessPolicy, RequestRouteAndOrigin, RequiredAccess};
+pub use guard::{AccessGuard, AdmittedRequest, OperatorAccessPolicy, RequestTransportInfo, RequiredAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};
 pub use rights::{AccessRight, AccessRights, TenantScope, TokenGrant};
 pub use session::{SignInSessionCipher, SignedInUser};
-pub use sign_on::{CallbackParams, LoginParams, SignOn};
+pub use sign_on::{CallbackParams, LoginParams, SingleSignOnService};
 pub use tenant::{RequestTenants, TENANT_HEADER, TenancyMode};
 pub use tokens::{
     NewToken, TokensFile, TokensFileEntry, TokensFileError, generate_datadog_token, generate_token, hash_token,

@@ -46,7 +46,7 @@ const RETURN_PATH_BYTES_MAX: usize = 2000;
 
 /// The steps of single sign-on, with one method per route below `/auth`. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct SignOn {
+pub struct SingleSignOnService {
     provider: Arc<Provider>,
     sealer: Arc<SignInSessionCipher>,
     tokens: Arc<TokensFile>,
@@ -131,9 +131,9 @@ impl fmt::Debug for CallbackParams {
     }
 }
 
-impl SignOn {
+impl SingleSignOnService {
     /// Checks the configuration. Returns `None` if single sign-on is disabled.
-    pub fn new(
+    pub fn new_if_enabled(
         config: &SignOnConfig,
         tokens_file: Option<&Arc<TokensFile>>,
         clock: &SharedClock,

@@ -32,7 +32,7 @@ pub struct RequestTenants(Vec<TenantId>);
 
 impl RequestTenants {
     /// A list with a single tenant.
-    pub fn one(tenant: TenantId) -> Self {
+    pub fn from_tenant(tenant: TenantId) -> Self {
         Self(vec![tenant])
     }
 

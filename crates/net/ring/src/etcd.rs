@@ -19,12 +19,12 @@ use futures::StreamExt as _;
 use crate::config::RingConfig;
 use crate::error::MemberStoreError;
 use crate::store::{
-    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreListing, MemberStoreRevision,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreRevision, MemberStoreSnapshot,
     MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition,
 };
 use endpoints::Endpoints;
 use keys::Keys;
-pub use names::EtcdFirstWriterWinsRegistry;
+pub use names::EtcdNameClaims;
 
 /// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -87,7 +87,7 @@ fn is_not_found(error: &Error) -> bool {
 
 #[async_trait]
 impl MemberStore for EtcdMemberStore {
-    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError> {
+    async fn list(&self) -> Result<MemberStoreSnapshot, MemberStoreError> {
         let answer = self.call("list members", |client| {
             let root = self.keys.root();
             async move {
@@ -98,7 +98,7 @@ impl MemberStore for EtcdMemberStore {
         let answer = answer.await?;
         let revision = answer.header().map_or(0, etcd_client::ResponseHeader::revision);
         let keys = answer.kvs().iter().filter_map(|kv| self.keys.read(kv.key(), Some((kv.value(), kv.mod_revision()))));
-        Ok(MemberStoreListing { revision, keys: keys.collect() })
+        Ok(MemberStoreSnapshot { revision, keys: keys.collect() })
     }
 
     async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {

@@ -28,7 +28,7 @@ impl HashRingPosition {
 
     /// The position on the hash ring at which the search for a tenant's ingesters starts. It differs from [`for_tenant`](Self::for_tenant),
     /// which chooses the tenant's compactor. Otherwise a process that runs both roles would tend to get both jobs for the same tenant.
-    pub fn for_first_ingester_of_tenant(tenant: &TenantId) -> Self {
+    pub fn for_ingester_placement(tenant: &TenantId) -> Self {
         Self::of(&[b"home", tenant.as_str().as_bytes()])
     }
 

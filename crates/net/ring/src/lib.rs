@@ -40,11 +40,11 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
-pub use etcd::{EtcdFirstWriterWinsRegistry, EtcdMemberStore, open_member_store};
+pub use etcd::{EtcdMemberStore, EtcdNameClaims, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
-    ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
-    MemberStateSharedWithPeers, RING_TOKENS_PER_MEMBER_MAX,
+    ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,
+    PublishedMemberState, RING_TOKENS_PER_MEMBER_MAX,
 };
 pub use membership::ReadOnlySinceMs;
 pub use membership::{MemberIdentity, Membership};
@@ -56,8 +56,8 @@ pub use snapshot::PositionAmongCompactors;
 pub use snapshot::{MemberStatus, RingSnapshot};
 pub use spread::IngesterShardingRule;
 pub use store::{
-    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreListing,
-    MemberStoreRevision, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreRevision,
+    MemberStoreSnapshot, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
 pub use token_ring::TokenRing;
 pub use tokens::choose_ring_tokens;

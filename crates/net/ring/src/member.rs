@@ -122,7 +122,7 @@ impl MemberLifecycleState {
 /// State that a member publishes to the other members, and updates while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct MemberStateSharedWithPeers {
+pub struct PublishedMemberState {
     /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
@@ -131,7 +131,7 @@ pub struct MemberStateSharedWithPeers {
     pub spreads: Vec<IngesterShardingRule>,
 }
 
-/// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`LivenessRecord`]).
+/// The stored record of one process of the cluster. Whether the process is running is stored under a separate key ([`MemberLeaseRecord`]).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMemberRecord {
     /// The [`MEMBER_FORMAT_VERSION`] in which the record was written.
@@ -166,7 +166,7 @@ pub struct ClusterMemberRecord {
     pub reads_format: Option<u32>,
     /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
-    pub announcement: MemberStateSharedWithPeers,
+    pub announcement: PublishedMemberState,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
     /// When the member was switched to read-only mode, in Unix milliseconds. `None` if it accepts writes.
@@ -189,7 +189,7 @@ impl ClusterMemberRecord {
     }
 
     /// Whether another ingester can recover this member's write-ahead log. It cannot if the log is on the member's own disk.
-    pub fn is_log_recoverable_by_others(&self) -> bool {
+    pub fn has_shared_wal(&self) -> bool {
         self.log_url.as_deref().is_some_and(|url| !url.starts_with("file:"))
     }
 
@@ -227,7 +227,7 @@ impl ClusterMemberRecord {
 
 /// The record that shows that a member's process is running. It is attached to an etcd lease, and disappears when the lease expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LivenessRecord {
+pub struct MemberLeaseRecord {
     /// Identifies the run of the member's process that wrote this record. Each start generates a new value.
     pub incarnation: Ulid,
     /// When this run of the member's process started, in Unix milliseconds.

@@ -13,8 +13,8 @@ use ulid::Ulid;
 
 use crate::error::{MemberStoreError, RingError};
 use crate::member::{
-    ClusterMemberRecord, ClusterRole, LivenessRecord, MEMBER_FORMAT_VERSION, MemberId, MemberLifecycleState,
-    MemberStateSharedWithPeers,
+    ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,
+    PublishedMemberState,
 };
 use crate::shared::{Shared, is_registered};
 use crate::store::{LeaseId, MemberStore, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition};
@@ -75,7 +75,7 @@ impl Membership {
         let own = Registration {
             instance,
             state,
-            announcement: MemberStateSharedWithPeers::default(),
+            announcement: PublishedMemberState::default(),
             read_only_since_ms: None,
             tokens: Vec::new(),
             lease: None,
@@ -118,7 +118,7 @@ impl Membership {
     /// Publishes values that change while this process runs, so that the other members can read them. An example is the newest catalog
     /// format that it has seen. The new state replaces the previous one.
     #[boxed]
-    pub async fn publish_member_state(&self, state: &MemberStateSharedWithPeers) -> Result<(), RingError> {
+    pub async fn publish_member_state(&self, state: &PublishedMemberState) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(state)).await
     }
 
@@ -171,7 +171,7 @@ struct Registrar {
 struct Registration {
     instance: MemberIdentity,
     state: MemberLifecycleState,
-    announcement: MemberStateSharedWithPeers,
+    announcement: PublishedMemberState,
     read_only_since_ms: Option<i64>,
     tokens: Vec<u32>,
     lease: Option<LeaseId>,
@@ -306,9 +306,9 @@ impl Registrar {
         Err(RingError::Contended)
     }
 
-    fn alive(&self, own: &Registration) -> LivenessRecord {
+    fn alive(&self, own: &Registration) -> MemberLeaseRecord {
         let incarnation = own.instance.incarnation;
-        LivenessRecord { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
+        MemberLeaseRecord { incarnation, started_at_ms: i64::try_from(incarnation.timestamp_ms()).unwrap_or(i64::MAX) }
     }
 
     /// Chooses this member's positions on the hash ring (tokens). It takes into account the tokens of the other members that share a role

@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use ulid::Ulid;
 
 use crate::error::MemberStoreError;
-use crate::member::{ClusterMemberRecord, LivenessRecord, MemberId};
+use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 use crate::store::{
-    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreListing,
-    MemberStoreRevision, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreRevision,
+    MemberStoreSnapshot, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
 
 /// The number of transactions kept so that a watch can start at an earlier revision. Older ones are dropped, as in a compaction of etcd.
@@ -33,7 +33,7 @@ pub struct InMemoryMemberStore {
 struct Keys {
     revision: MemberStoreRevision,
     members: BTreeMap<MemberId, ValueWithRevision<Arc<ClusterMemberRecord>>>,
-    alive: BTreeMap<MemberId, (ValueWithRevision<LivenessRecord>, LeaseId)>,
+    alive: BTreeMap<MemberId, (ValueWithRevision<MemberLeaseRecord>, LeaseId)>,
     forget: BTreeSet<MemberId>,
     epoch: Option<ValueWithRevision<u64>>,
     origin: Option<ValueWithRevision<Ulid>>,
@@ -202,7 +202,7 @@ impl Keys {
         self.record_batch(changes);
     }
 
-    fn listing(&self) -> MemberStoreListing {
+    fn listing(&self) -> MemberStoreSnapshot {
         let members =
             self.members.iter().map(|(id, stored)| MemberStoreKeyChange::Member(id.clone(), Some(stored.clone())));
         let alive =
@@ -211,7 +211,7 @@ impl Keys {
         let epoch = self.epoch.clone().map(|stored| MemberStoreKeyChange::Epoch(Some(stored)));
         let origin = self.origin.clone().map(|stored| MemberStoreKeyChange::Origin(Some(stored)));
         let keys = members.chain(alive).chain(forget).chain(epoch).chain(origin).collect();
-        MemberStoreListing { revision: self.revision, keys }
+        MemberStoreSnapshot { revision: self.revision, keys }
     }
 
     /// Returns the changes of the first transaction after revision `after`, if there is one.
@@ -235,7 +235,7 @@ impl Keys {
 
 #[async_trait]
 impl MemberStore for InMemoryMemberStore {
-    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError> {
+    async fn list(&self) -> Result<MemberStoreSnapshot, MemberStoreError> {
         self.edit_if_up("list members", |keys| keys.listing())
     }
 

@@ -9,7 +9,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_model::ErrorCode;
 use flamelake_model::HasErrorCode as _;
-use flamelake_wire::cluster::{ClusterMemberReport, RemoveClusterMemberForm, RingReport};
+use flamelake_wire::cluster::{ClusterMemberReport, RemoveClusterMemberRequest, RingReport};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -82,7 +82,7 @@ async fn show(State(ring): State<RingHandle>, Query(format): Query<Format>, head
 async fn forget(
     State(ring): State<RingHandle>,
     headers: HeaderMap,
-    Form(form): Form<RemoveClusterMemberForm>,
+    Form(form): Form<RemoveClusterMemberRequest>,
 ) -> Response {
     let outcome = match MemberId::parse(&form.id) {
         Ok(id) => ring.forget_dead_member(&id, form.accept_loss).await,

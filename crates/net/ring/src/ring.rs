@@ -134,7 +134,7 @@ impl RingHandle {
     /// - This process is not registered.
     /// - Its lease may have expired.
     /// - It keeps using an older list, because the newest one is implausible.
-    pub fn snapshot_if_no_member_is_missing(&self) -> Option<Arc<RingSnapshot>> {
+    pub fn up_to_date_snapshot(&self) -> Option<Arc<RingSnapshot>> {
         self.shared.complete_snapshot()
     }
 
@@ -194,7 +194,7 @@ impl RingHandle {
                 "cannot remove the cluster member {id} because it is still alive: stop it, or wait until its lease has expired"
             )));
         }
-        if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.is_log_recoverable_by_others()) {
+        if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.has_shared_wal()) {
             return if accept_profile_loss {
                 self.abandon_log(&view, id, log_url).await
             } else {

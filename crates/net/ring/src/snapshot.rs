@@ -111,7 +111,11 @@ impl RingSnapshot {
 
     /// Up to `max_results` ingesters that accept writes, in order of preference: the owner of `position` on the hash ring, then its
     /// neighbours.
-    pub fn ingesters_for_ring_position(&self, position: HashRingPosition, max_results: usize) -> Vec<Arc<ClusterMemberRecord>> {
+    pub fn ingesters_for_ring_position(
+        &self,
+        position: HashRingPosition,
+        max_results: usize,
+    ) -> Vec<Arc<ClusterMemberRecord>> {
         self.ingesters.neighbours(&self.members, position, max_results, MemberStatus::accepts_pushes)
     }
 
@@ -129,7 +133,7 @@ impl RingSnapshot {
             return self.ingesters_for_ring_position(HashRingPosition::for_service(tenant, service), max_results);
         }
         let mut members = self.ingesters_for_ring_position(
-            HashRingPosition::for_first_ingester_of_tenant(tenant),
+            HashRingPosition::for_ingester_placement(tenant),
             ingesters_per_tenant.max(max_results),
         );
         let shards = ingesters_per_tenant.min(members.len());

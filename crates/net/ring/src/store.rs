@@ -12,7 +12,7 @@ use futures::stream::BoxStream;
 use ulid::Ulid;
 
 use crate::error::MemberStoreError;
-use crate::member::{ClusterMemberRecord, LivenessRecord, MemberId};
+use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 
 /// A counter that the store raises with each transaction. A key's revision is the counter's value at its last change, and 0 if the key is
 /// absent.
@@ -36,7 +36,7 @@ pub enum MemberStoreKeyChange {
     /// A member's registration changed.
     Member(MemberId, Option<ValueWithRevision<Arc<ClusterMemberRecord>>>),
     /// A member's liveness record changed.
-    Alive(MemberId, Option<ValueWithRevision<LivenessRecord>>),
+    Alive(MemberId, Option<ValueWithRevision<MemberLeaseRecord>>),
     /// An operator's request to recover this member's write-ahead log at once was stored (`true`) or removed (`false`).
     Forget(MemberId, bool),
     /// The epoch (the version number of the member list) changed.
@@ -48,7 +48,7 @@ pub enum MemberStoreKeyChange {
 
 /// All keys at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberStoreListing {
+pub struct MemberStoreSnapshot {
     /// The revision of the store.
     pub revision: MemberStoreRevision,
     /// All keys that exist in the member store. Each is given as the change that would create it, so that listings and watches can share
@@ -84,7 +84,7 @@ pub enum MemberStoreWrite {
     /// Deletes a member's registration.
     DropMember(MemberId),
     /// Writes a liveness record that disappears with the lease.
-    Alive(MemberId, LivenessRecord, LeaseId),
+    Alive(MemberId, MemberLeaseRecord, LeaseId),
     /// Deletes a liveness record.
     DropAlive(MemberId),
     /// Requests that another ingester recover this member's write-ahead log at once.
@@ -113,7 +113,7 @@ pub type MemberStoreChangeStream = BoxStream<'static, Result<MemberStoreChangeBa
 #[async_trait]
 pub trait MemberStore: Send + Sync + fmt::Debug {
     /// Lists all keys at the newest revision.
-    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError>;
+    async fn list(&self) -> Result<MemberStoreSnapshot, MemberStoreError>;
     /// Streams the changes after a revision.
     async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError>;
     /// Creates a lease that expires unless it is renewed within `ttl`, rounded up to whole seconds.

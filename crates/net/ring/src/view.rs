@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use ulid::Ulid;
 
-use crate::member::{ClusterMemberRecord, LivenessRecord, MemberId};
+use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 use crate::snapshot::{MemberStatus, RingSnapshot};
-use crate::store::{MemberStoreKeyChange, MemberStoreListing, MemberStoreRevision, ValueWithRevision};
+use crate::store::{MemberStoreKeyChange, MemberStoreRevision, MemberStoreSnapshot, ValueWithRevision};
 
 /// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
     pub(crate) members: BTreeMap<MemberId, ValueWithRevision<Arc<ClusterMemberRecord>>>,
-    pub(crate) alive: BTreeMap<MemberId, ValueWithRevision<LivenessRecord>>,
+    pub(crate) alive: BTreeMap<MemberId, ValueWithRevision<MemberLeaseRecord>>,
     pub(crate) forget: BTreeSet<MemberId>,
     pub(crate) epoch: Option<ValueWithRevision<u64>>,
     pub(crate) origin: Option<ValueWithRevision<Ulid>>,
 }
 
-impl From<MemberStoreListing> for View {
-    fn from(listing: MemberStoreListing) -> Self {
+impl From<MemberStoreSnapshot> for View {
+    fn from(listing: MemberStoreSnapshot) -> Self {
         let mut view = Self::default();
         listing.keys.into_iter().for_each(|change| view.apply(change));
         view
@@ -112,7 +112,7 @@ mod tests {
     fn view(members: &[ClusterMemberRecord], dead: usize, epoch: u64) -> View {
         let mut view = View { epoch: Some(ValueWithRevision { value: epoch, revision: 1 }), ..View::default() };
         for (index, member) in members.iter().enumerate() {
-            let alive = LivenessRecord { incarnation: member.incarnation, started_at_ms: 0 };
+            let alive = MemberLeaseRecord { incarnation: member.incarnation, started_at_ms: 0 };
             view.apply(MemberStoreKeyChange::Member(
                 member.id.clone(),
                 Some(ValueWithRevision { value: Arc::new(member.clone()), revision: 2 }),
@@ -146,7 +146,7 @@ mod tests {
         let members = cluster(1, &[]);
         let mut view = view(&members, 0, 1);
         assert!(view.snapshot(0, [].iter()).members()[0].healthy);
-        let other = LivenessRecord { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
+        let other = MemberLeaseRecord { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
         view.apply(MemberStoreKeyChange::Alive(
             members[0].id.clone(),
             Some(ValueWithRevision { value: other, revision: 4 }),

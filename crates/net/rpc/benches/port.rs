@@ -7,7 +7,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
 use flamelake_model::StatusError;
-use flamelake_rpc::{MethodIdempotence, PortRoutes, RpcRouter, ServerConfig, ServerMetrics, TenancyMode};
+use flamelake_rpc::{MethodIdempotence, RouterBuilder, RpcRouter, ServerConfig, ServerMetrics, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
 use http::Request;
 use http_body_util::BodyExt as _;
@@ -35,7 +35,7 @@ fn app() -> Router {
         Ok::<_, StatusError>(Pushed {})
     });
     let metrics = ServerMetrics::register(&Registry::new(), SystemClock::shared());
-    PortRoutes::new()
+    RouterBuilder::new()
         .with_rpc_methods(rpc)
         .build(&ServerConfig::default(), TenancyMode::Multi, &metrics)
         .expect("no descriptor sets")

@@ -25,7 +25,7 @@ use crate::{AllowedHosts, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, r
 
 /// A builder for the routes of a port.
 #[derive(Debug, Default)]
-pub struct PortRoutes {
+pub struct RouterBuilder {
     rpc: RpcRouter,
     plain: Router,
     descriptor_sets: Vec<&'static [u8]>,
@@ -33,7 +33,7 @@ pub struct PortRoutes {
     hosts: AllowedHosts,
 }
 
-impl PortRoutes {
+impl RouterBuilder {
     /// Creates a builder without routes. Its router answers every request with 404.
     pub fn new() -> Self {
         Self::default()

@@ -15,8 +15,8 @@ use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
-    AccessGuard, AdmittedRequest, RequestRouteAndOrigin, RequiredAccess, TENANT_HEADER, TenancyMode,
-    TenantRemovalDetector, translate_datadog_credentials,
+    AccessGuard, AdmittedRequest, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
+    TenantRemovalDetector, normalise_datadog_auth_headers,
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -29,7 +29,7 @@ use crate::{CallerAddress, HttpError, connect};
 /// from the request's extensions.
 struct RoutedRequest<'a>(&'a Request<Body>);
 
-impl RequestRouteAndOrigin for RoutedRequest<'_> {
+impl RequestTransportInfo for RoutedRequest<'_> {
     fn is_routed(&self) -> bool {
         self.0.extensions().get::<MatchedPath>().is_some()
     }
@@ -78,7 +78,7 @@ pub(crate) async fn check(
     next: Next,
 ) -> Response<Body> {
     if request.uri().path() == "/profiling/v1/input" {
-        translate_datadog_credentials(request.headers_mut(), tenancy);
+        normalise_datadog_auth_headers(request.headers_mut(), tenancy);
     }
     let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
     let AdmittedRequest { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
@@ -131,7 +131,7 @@ async fn run_during(lives: &TenantRemovalDetector, request: Request<Body>, next:
     let method = request.method().clone();
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
     let mut handler = pin!(next.run(request));
-    let handled = poll_fn(|context| match lives.ensure_no_tenant_removed() {
+    let handled = poll_fn(|context| match lives.check_tenants_still_exist() {
         Ok(()) => handler.as_mut().poll(context).map(Ok),
         Err(error) => Poll::Ready(Err(error)),
     });

@@ -39,7 +39,7 @@ pub mod tls;
 mod server;
 pub mod peer;
 
-pub use app::PortRoutes;
+pub use app::RouterBuilder;
 pub use caller::CallerAddress;
 pub use config::ServerConfig;
 pub use context::{RequestContext, ResponseWithHeaders};

@@ -158,7 +158,7 @@ pub struct PeerRequest<T> {
 }
 
 /// Checks the caller's protocol version, and returns the message and the caller's timeout.
-pub fn accept_peer_request<T>(request: Request<T>) -> Result<PeerRequest<T>, Status> {
+pub fn unpack_peer_request<T>(request: Request<T>) -> Result<PeerRequest<T>, Status> {
     let header = request.metadata().get(PROTOCOL_HEADER).and_then(|value| value.to_str().ok());
     match header.and_then(|text| text.parse::<u32>().ok()) {
         Some(protocol) if (PROTOCOL_OLDEST..=PROTOCOL).contains(&protocol) => {}
@@ -253,10 +253,10 @@ mod tests {
     #[test]
     fn other_protocols_are_refused_with_the_remedy() {
         let ours = build_peer_request((), Duration::from_secs(3));
-        assert_eq!(accept_peer_request(ours).unwrap().timeout, Some(Duration::from_secs(3)));
+        assert_eq!(unpack_peer_request(ours).unwrap().timeout, Some(Duration::from_secs(3)));
         let mut newer = build_peer_request((), Duration::ZERO);
         newer.metadata_mut().insert(PROTOCOL_HEADER, MetadataValue::from(99));
-        assert!(accept_peer_request(newer).unwrap_err().message().contains("one version at a time"));
-        assert_eq!(accept_peer_request(Request::new(())).unwrap_err().code(), tonic::Code::FailedPrecondition);
+        assert!(unpack_peer_request(newer).unwrap_err().message().contains("one version at a time"));
+        assert_eq!(unpack_peer_request(Request::new(())).unwrap_err().code(), tonic::Code::FailedPrecondition);
     }
 }

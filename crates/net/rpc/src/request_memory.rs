@@ -142,7 +142,7 @@ impl RequestMemoryAccount {
     }
 
     /// Keeps a reservation in the separate memory budget for queries until the request is answered.
-    pub fn hold_query_reservation(&self, reservation: MemoryReservation) {
+    pub fn hold_until_response(&self, reservation: MemoryReservation) {
         if let Some(share) = &self.0 {
             share.charges.lock().push(reservation);
         }
@@ -185,7 +185,7 @@ impl Share {
         if own > *max {
             return Err(Refusal::TooLarge { max: *max });
         }
-        if let Some(max) = pressure.exceeded_limit_in_bytes(bytes as u64) {
+        if let Some(max) = pressure.limit_bytes_if_exceeded(bytes as u64) {
             return Err(Refusal::Pressure { max });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);
@@ -205,7 +205,7 @@ pub(crate) mod tests {
 
     pub(crate) fn pool(max: usize) -> RequestMemoryPool {
         let refused = IntCounterVec::new(Opts::new("refused", "help"), &["bound"]).unwrap();
-        RequestMemoryPool::new(max, MemoryPressure::unlimited(), IntGauge::new("held", "help").unwrap(), refused)
+        RequestMemoryPool::new(max, MemoryPressure::disabled(), IntGauge::new("held", "help").unwrap(), refused)
     }
 
     impl RequestMemoryPool {

@@ -102,7 +102,7 @@ impl RpcRouter {
     }
 
     /// Adds a query method whose handler returns encoded protobuf. `to_json` converts those bytes for clients that use JSON.
-    pub fn with_unary_method_returning_protobuf_bytes<Req, F, Fut>(
+    pub fn with_pre_encoded_method<Req, F, Fut>(
         self,
         path: &'static str,
         to_json: fn(&[u8]) -> Result<Vec<u8>, StatusError>,
@@ -160,7 +160,7 @@ impl RpcRouter {
 
     /// Declares the paths of the public API, each with a flag that is true if the method has no side effects. A declared path without a
     /// handler responds with `unimplemented`.
-    pub fn declare_known_methods(
+    pub fn with_unimplemented_fallbacks(
         mut self,
         paths_with_idempotence: impl IntoIterator<Item = (&'static str, bool)>,
     ) -> Self {
@@ -189,7 +189,7 @@ impl RpcRouter {
         self.header_checks.extend(other.header_checks);
         other.routes.into_iter().fold(self, |router, (path, route)| match route.handler {
             Some(_) => router.add(path, route),
-            None => router.declare_known_methods([(path, route.idempotent)]),
+            None => router.with_unimplemented_fallbacks([(path, route.idempotent)]),
         })
     }
 

@@ -129,7 +129,7 @@ impl Server {
         config: ServerConfig,
         metrics: ServerMetrics,
     ) -> io::Result<Self> {
-        let own_pool = || metrics.new_request_memory_pool(config.bodies_bytes_max, MemoryPressure::unlimited());
+        let own_pool = || metrics.new_request_memory_pool(config.bodies_bytes_max, MemoryPressure::disabled());
         let pool = config.request_pool.clone().unwrap_or_else(own_pool);
         let bodies = BodyBudget::new(pool, config.body_idle_timeout, config.body_timeout);
         let address = listener.local_addr()?;

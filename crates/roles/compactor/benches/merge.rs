@@ -8,13 +8,13 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SoleIngester};
+use flamelake_api::roles::{IngesterAdminApi, NamedMemberClient, StandaloneIngester};
 use flamelake_block::meta::WriteAheadLogRange;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_compactor::MergeOutcome;
-use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants};
+use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, SingleCompactorOwnership};
 use flamelake_config::Limits;
 use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
@@ -112,7 +112,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
     for number in 1..=BLOCKS {
         let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
         let range = WriteAheadLogRange::new(LOG, number * 10, number * 10 + 10);
-        let identity = BlockIdAndOrigin {
+        let identity = BlockProvenance {
             ulid: catalog.next_block_id(&state),
             tenant: tenant.clone(),
             level: 0,
@@ -138,8 +138,8 @@ async fn merge(folder: &Path) -> (f64, u64) {
     let deps = CompactorDeps {
         bucket,
         catalog: Arc::clone(&catalog),
-        ownership: Arc::new(OwnsAllTenants),
-        ingesters: Arc::new(SoleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
+        ownership: Arc::new(SingleCompactorOwnership),
+        ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(NamedMemberClient {
             name: "one".to_owned(),
             api: Arc::new(NoIngester) as _,
         })),

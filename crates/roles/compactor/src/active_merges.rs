@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use flamelake_catalog::Ulid;
 use flamelake_model::TenantId;
-use flamelake_wire::cluster::MergeStatus;
+use flamelake_wire::cluster::RunningCompaction;
 use parking_lot::Mutex;
 
 use crate::BlocksToMerge;
 
 /// The merges in progress, at most one per tenant.
 #[derive(Debug, Default)]
-pub(crate) struct ActiveMerges(Mutex<BTreeMap<TenantId, MergeStatus>>);
+pub(crate) struct ActiveMerges(Mutex<BTreeMap<TenantId, RunningCompaction>>);
 
 /// Keeps a merge in the list of active merges until this guard is dropped.
 #[derive(Debug)]
@@ -23,12 +23,12 @@ pub(crate) struct ActiveMergeGuard<'a> {
 impl ActiveMerges {
     pub(crate) fn begin(&self, tenant: &TenantId, job: &BlocksToMerge, since_ms: i64) -> ActiveMergeGuard<'_> {
         let blocks = job.blocks.iter().map(Ulid::to_string).collect();
-        let merge = MergeStatus { tenant: tenant.to_string(), level: job.level, blocks, since_ms };
+        let merge = RunningCompaction { tenant: tenant.to_string(), level: job.level, blocks, since_ms };
         self.0.lock().insert(tenant.clone(), merge);
         ActiveMergeGuard { merges: self, tenant: tenant.clone() }
     }
 
-    pub(crate) fn all(&self) -> Vec<MergeStatus> {
+    pub(crate) fn all(&self) -> Vec<RunningCompaction> {
         self.0.lock().values().cloned().collect()
     }
 }

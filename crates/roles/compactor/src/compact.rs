@@ -74,7 +74,7 @@ impl Compactor {
             && self.deps.bucket.free_disk_space_level() == FreeSpaceLevel::Enough
         {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
-            let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await?;
+            let state = self.deps.catalog.load_without_periodic_listing(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
@@ -139,7 +139,7 @@ impl Compactor {
     /// Whether all processes of the cluster can read block format 3. That format is needed to divide blocks by time and to store hourly
     /// sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
-        state.format.max(self.deps.catalog.max_allowed_catalog_format()) >= BLOCK_VERSION_WITH_HOURLY_SUMS
+        state.format.max(self.deps.catalog.max_writable_format_version()) >= BLOCK_VERSION_WITH_HOURLY_SUMS
     }
 
     /// Plans the tenant's merges. If `compactor.retention-size` limits the total stored data, it skips merges whose time range holds more
@@ -347,7 +347,7 @@ impl Compactor {
                 return false;
             }
         };
-        self.agenda.note_allowed_format(self.deps.catalog.max_allowed_catalog_format());
+        self.agenda.note_allowed_format(self.deps.catalog.max_writable_format_version());
         let has_backlog = &AtomicBool::new(false);
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE.max(self.config.compaction_concurrency), |tenant| async move {
@@ -382,7 +382,7 @@ impl Compactor {
         if !facts.is_format_2
             && facts.version > 0
             && has_room
-            && self.deps.catalog.max_allowed_catalog_format() >= CATALOG_FORMAT_WITH_SHARDS
+            && self.deps.catalog.max_writable_format_version() >= CATALOG_FORMAT_WITH_SHARDS
         {
             facts = self.record_state(tenant, &*self.deps.catalog.upgrade_catalog_to_format_2(tenant).await?);
             info!(%tenant, version = facts.version, "upgrade done: the catalog has format 2 now, which earlier releases cannot read");

@@ -31,7 +31,7 @@ use self::objects::{DeleteFolder, Rewritten};
 pub use self::request::DeleteRequest;
 use crate::Compactor;
 use crate::config::TENANTS_AT_ONCE;
-use crate::error::DeleteError;
+use crate::error::ProfileDeletionError;
 
 /// A number of delete requests that are not done yet.
 pub type PendingDeleteCount = usize;
@@ -53,10 +53,10 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         request: &DeleteRequest,
-    ) -> Result<DeleteRequestStatus, DeleteError> {
+    ) -> Result<DeleteRequestStatus, ProfileDeletionError> {
         let max = self.config.deletes_pending_max;
         if self.pending_deletes(tenant).await?.len() >= max {
-            return Err(DeleteError::TooMany { max });
+            return Err(ProfileDeletionError::TooMany { max });
         }
         let id = Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.deps.clock.random());
         let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
@@ -80,7 +80,7 @@ impl Compactor {
     }
 
     /// Reads the status of a delete, and estimates when it will be done.
-    async fn read_status(&self, folder: &DeleteFolder) -> Result<Option<DeleteRequestStatus>, DeleteError> {
+    async fn read_status(&self, folder: &DeleteFolder) -> Result<Option<DeleteRequestStatus>, ProfileDeletionError> {
         let wait = self.deps.catalog.removed_block_delete_delay().saturating_add(self.config.cleanup_interval);
         let wait_ms = i64::try_from(wait.as_millis()).unwrap_or(i64::MAX);
         Ok(folder.status().await?.map(|status| {
@@ -95,7 +95,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         id: Ulid,
-    ) -> Result<Option<DeleteRequestStatus>, DeleteError> {
+    ) -> Result<Option<DeleteRequestStatus>, ProfileDeletionError> {
         self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, id)).await
     }
 
@@ -105,7 +105,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         count: usize,
-    ) -> Result<Vec<DeleteRequestStatus>, DeleteError> {
+    ) -> Result<Vec<DeleteRequestStatus>, ProfileDeletionError> {
         let mut out = Vec::new();
         for id in DeleteFolder::list(&self.deps.bucket, tenant).await?.keys().rev().take(count) {
             out.extend(self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, *id)).await?);
@@ -115,7 +115,7 @@ impl Compactor {
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
-    pub async fn advance_tenant_deletes(&self, tenant: &TenantId) -> Result<PendingDeleteCount, DeleteError> {
+    pub async fn process_tenant_deletes(&self, tenant: &TenantId) -> Result<PendingDeleteCount, ProfileDeletionError> {
         let mut pending = 0;
         let mut failed = None;
         for id in self.pending_deletes(tenant).await? {
@@ -133,7 +133,7 @@ impl Compactor {
     }
 
     /// Advances one delete, and returns whether it is done.
-    async fn work_on_delete(&self, tenant: &TenantId, id: Ulid) -> Result<bool, DeleteError> {
+    async fn work_on_delete(&self, tenant: &TenantId, id: Ulid) -> Result<bool, ProfileDeletionError> {
         let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
         let Some((request, predicate)) = folder.predicate().await? else { return Ok(false) };
         let fence = self.fence(tenant, &folder).await?;
@@ -147,7 +147,7 @@ impl Compactor {
         let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
         for data in &self.derived {
             let erased = data.erase(tenant, &id.to_string(), &predicate.selector, predicate.range).await;
-            erased.map_err(DeleteError::Derived)?;
+            erased.map_err(ProfileDeletionError::Derived)?;
         }
         let remaining = match rewritten.knows_remaining {
             true => rewritten.remaining.clone(),
@@ -156,7 +156,7 @@ impl Compactor {
         self.purge(tenant, &folder, &request, &Rewritten { remaining, ..rewritten }, &state).await
     }
 
-    async fn pending_deletes(&self, tenant: &TenantId) -> Result<Vec<Ulid>, DeleteError> {
+    async fn pending_deletes(&self, tenant: &TenantId) -> Result<Vec<Ulid>, ProfileDeletionError> {
         let all = DeleteFolder::list(&self.deps.bucket, tenant).await?;
         Ok(all.into_iter().filter(|(_, files)| !files.contains("receipt.json")).map(|(id, _)| id).collect())
     }
@@ -169,7 +169,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-    ) -> Result<Option<BTreeSet<Ulid>>, DeleteError> {
+    ) -> Result<Option<BTreeSet<Ulid>>, ProfileDeletionError> {
         let mut apart = BTreeSet::new();
         for (id, files) in DeleteFolder::list(&self.deps.bucket, tenant).await? {
             if files.contains("receipt.json") {
@@ -185,7 +185,7 @@ impl Compactor {
                     state
                         .blocks
                         .values()
-                        .filter(|meta| fence.has_any_rows_before_cutoff(&meta.log_ranges))
+                        .filter(|meta| fence.may_cover_any_rows(&meta.log_ranges))
                         .map(|meta| meta.ulid),
                 ),
             }
@@ -195,7 +195,7 @@ impl Compactor {
 
     /// Advances the delete requests in `scope` as far as possible.
     #[boxed]
-    pub async fn advance_delete_requests(&self, scope: DeleteRoundScope) {
+    pub async fn process_delete_requests(&self, scope: DeleteRoundScope) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
         if scope == DeleteRoundScope::AllOwnedTenants {
@@ -214,7 +214,7 @@ impl Compactor {
         // Process one tenant at a time, because rewriting a block without its deleted rows needs as much memory as a merge.
         for tenant in &tenants {
             self.agenda.record_pending_delete(tenant);
-            match self.advance_tenant_deletes(tenant).await {
+            match self.process_tenant_deletes(tenant).await {
                 Ok(0) => {
                     self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
                     // The tenant has no pending delete request now, so remove the marker objects that announced its requests. The markers
@@ -224,7 +224,7 @@ impl Compactor {
                     }
                 }
                 Ok(left) => pending += left,
-                // `advance_tenant_deletes` has already logged each failure.
+                // `process_tenant_deletes` has already logged each failure.
                 Err(_) => {
                     pending += 1;
                     self.metrics.delete_failures_total.inc();

@@ -44,7 +44,7 @@ pub enum MergeError {
     Catalog(#[from] CatalogError),
     /// The pending deletes cannot be read, so it is unknown which blocks may be merged.
     #[error("cannot read the pending delete requests, which decide which blocks may be merged")]
-    Deletes(#[source] Box<DeleteError>),
+    Deletes(#[source] Box<ProfileDeletionError>),
     /// The source blocks belong to different shards (subsets of the tenant's services), or only some of them hold hourly sums, so one block
     /// cannot represent them.
     #[error(
@@ -56,8 +56,8 @@ pub enum MergeError {
     WriterDied,
 }
 
-impl From<DeleteError> for MergeError {
-    fn from(error: DeleteError) -> Self {
+impl From<ProfileDeletionError> for MergeError {
+    fn from(error: ProfileDeletionError) -> Self {
         Self::Deletes(Box::new(error))
     }
 }
@@ -84,7 +84,7 @@ impl MergeError {
 
 /// Why a step of a delete failed. The next round retries the step.
 #[derive(Debug, thiserror::Error)]
-pub enum DeleteError {
+pub enum ProfileDeletionError {
     /// One of the objects that record a delete's progress cannot be read or written.
     #[error("cannot read or write {key}, which records the progress of a delete request")]
     Storage {
@@ -138,7 +138,7 @@ pub enum DeleteError {
     Contention,
 }
 
-impl HasErrorCode for DeleteError {
+impl HasErrorCode for ProfileDeletionError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::Storage { source, .. } => source.code(),

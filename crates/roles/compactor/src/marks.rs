@@ -38,7 +38,7 @@ impl Compactor {
             }
         }
         if !close.is_empty() {
-            self.deps.catalog.commit(tenant, Commit::for_markers_of_unflushed_rows(&[], &close)).await?;
+            self.deps.catalog.commit(tenant, Commit::from_marker_changes(&[], &close)).await?;
             info!(%tenant, marks = close.len(), "closed leftover catalog marks, so queries are no longer sent to ingesters that have no rows of the tenant");
         }
         Ok(is_unfinished)

@@ -319,7 +319,7 @@ async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<
     let mut table = SymbolTable::new();
     for input in inputs {
         let symbols = symbols_of(input).await?;
-        input.stacks = Some(table.import_stacks(&*symbols));
+        input.stacks = Some(table.import_stacks_and_map_ids(&*symbols));
     }
     Ok(Arc::new(table.snapshot()))
 }

@@ -40,9 +40,9 @@ pub struct CompactorIndexAndCount {
 
 /// The ownership for a single process, which owns all tenants.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct OwnsAllTenants;
+pub struct SingleCompactorOwnership;
 
-impl TenantOwnership for OwnsAllTenants {
+impl TenantOwnership for SingleCompactorOwnership {
     fn owns(&self, _: &TenantId) -> bool {
         true
     }

@@ -104,7 +104,7 @@ impl Compactor {
 
     /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
-    pub fn with_derived_data_store(mut self, listener: Arc<dyn ProfileRemovalListener>) -> Self {
+    pub fn with_removal_listener(mut self, listener: Arc<dyn ProfileRemovalListener>) -> Self {
         self.derived.push(listener);
         self
     }
@@ -144,14 +144,14 @@ impl Compactor {
         };
         let deleting = async {
             loop {
-                self.advance_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
+                self.process_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
                 let next = self.deps.clock.sleep(self.config.cleanup_interval);
                 let mut next = std::pin::pin!(next);
                 loop {
                     tokio::select! {
                         biased;
                         () = &mut next => break,
-                        () = self.delete_accepted.notified() => self.advance_delete_requests(DeleteRoundScope::NewlyAccepted).await,
+                        () = self.delete_accepted.notified() => self.process_delete_requests(DeleteRoundScope::NewlyAccepted).await,
                     }
                 }
             }
@@ -256,7 +256,7 @@ impl Compactor {
         }
         // If the newest known catalog version has vanished from the bucket, the catalog was lost or replaced. Request a cleanup of unused
         // files, because that cleanup also repairs the catalog from the stored blocks.
-        if !self.deps.catalog.has_version(tenant, facts.version).await? {
+        if !self.deps.catalog.is_version_stored(tenant, facts.version).await? {
             self.agenda.require_sweep(tenant);
             return Ok(true);
         }
@@ -297,7 +297,7 @@ impl Compactor {
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };
-            self.deps.catalog.forget_departed_ingesters(tenant, &state, &names, expired_ms).await?;
+            self.deps.catalog.prune_departed_ingester_watermarks(tenant, &state, &names, expired_ms).await?;
         }
         if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.agenda.require_sweep(tenant))? {
             self.agenda.require_sweep(tenant);

@@ -136,9 +136,9 @@ impl Compactor {
     /// Destroys the files of blocks that were already removed from the catalog, such as the sources of merges. This frees space without
     /// losing history. Returns the state of the catalog.
     async fn destroy_merged_sources(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await?;
+        let state = self.deps.catalog.load_without_periodic_listing(tenant).await?;
         if !state.removed.is_empty() {
-            self.deps.catalog.delete_removed_blocks_now(tenant).await?;
+            self.deps.catalog.delete_obsolete_block_files_now(tenant).await?;
         }
         Ok(state)
     }

@@ -10,7 +10,7 @@ use flamelake_api::flamelake::compactor::v1::compactor_service_server::{Compacto
 use flamelake_catalog::Ulid;
 use flamelake_model::TenantId;
 use flamelake_rpc::peer;
-use flamelake_wire::cluster::{BlockExcludedFromMerging, CompactorStatus, MergeStatus};
+use flamelake_wire::cluster::{BlockExcludedFromMerging, CompactorStatus, RunningCompaction};
 use tonic::{Request, Response, Status};
 
 use crate::Compactor;
@@ -38,7 +38,7 @@ impl Compactor {
 #[derive(Debug)]
 pub struct CompactorStatusRpcHandler(Arc<Compactor>);
 
-/// Creates the gRPC service that reports the compactor's status, for `flamelake_rpc::PortRoutes::with_grpc_service`.
+/// Creates the gRPC service that reports the compactor's status, for `flamelake_rpc::RouterBuilder::with_grpc_service`.
 pub fn compactor_status_grpc_service(compactor: Arc<Compactor>) -> CompactorServiceServer<CompactorStatusRpcHandler> {
     CompactorServiceServer::new(CompactorStatusRpcHandler(compactor))
 }
@@ -46,10 +46,10 @@ pub fn compactor_status_grpc_service(compactor: Arc<Compactor>) -> CompactorServ
 #[tonic::async_trait]
 impl CompactorService for CompactorStatusRpcHandler {
     async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
-        peer::accept_peer_request(request)?;
+        peer::unpack_peer_request(request)?;
         let CompactorStatus { merges, last_merge_round_ms, last_cleanup_round_ms, excluded } = self.0.status();
-        let merge = |merge: MergeStatus| {
-            let MergeStatus { tenant, level, blocks, since_ms } = merge;
+        let merge = |merge: RunningCompaction| {
+            let RunningCompaction { tenant, level, blocks, since_ms } = merge;
             v1::Merge { tenant, level, blocks, since_ms }
         };
         let block =

@@ -43,7 +43,7 @@ impl Compactor {
         // If the catalog is in the cache, update it instead of only checking for a newer version. Both cost one request. The update also
         // keeps the cached copy recent, which avoids a full reload later.
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
-            return Ok(self.record_state(tenant, &*catalog.load_without_detecting_lost_commits(tenant).await?));
+            return Ok(self.record_state(tenant, &*catalog.load_without_periodic_listing(tenant).await?));
         }
         self.agenda.record_poll(tenant, known, now);
         Ok(known)
@@ -57,7 +57,7 @@ impl Compactor {
     ) -> Result<Arc<CatalogState>, CatalogError> {
         match self.deps.catalog.cached_state(tenant).filter(|cached| cached.version >= version) {
             Some(cached) => Ok(cached),
-            None => self.deps.catalog.load_without_detecting_lost_commits(tenant).await,
+            None => self.deps.catalog.load_without_periodic_listing(tenant).await,
         }
     }
 

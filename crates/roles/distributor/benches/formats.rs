@@ -14,7 +14,7 @@ use criterion::{Criterion, criterion_group, criterion_main};
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
-    Distributor, DistributorConfig, DistributorCount, DistributorDeps, ProfileContent, PushBatch, PushSeries,
+    Distributor, DistributorConfig, DistributorCountFn, DistributorDeps, IncomingSeries, ProfileContent, PushBatch,
     decode_ingest_body, decode_otlp_export,
 };
 use flamelake_model::{StatusError, TenantId};
@@ -54,7 +54,7 @@ fn distributor() -> Arc<Distributor> {
         clock: FakeClock::default().to_shared_clock(),
         limits: Arc::new(Arc::new(limits())),
         ingester: Arc::new(NullIngester),
-        distributors: DistributorCount::single(),
+        distributors: DistributorCountFn::single(),
         registry: prometheus::Registry::new(),
     };
     Distributor::new(DistributorConfig::default(), deps)
@@ -128,7 +128,7 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
 }
 
 /// Decodes one request body.
-type Read = Box<dyn Fn() -> Vec<PushSeries>>;
+type Read = Box<dyn Fn() -> Vec<IncomingSeries>>;
 
 fn by_ingest(query: &'static str, body: Bytes) -> Read {
     Box::new(move || decode_ingest_body(query, "", &body, &limits(), 1).expect("the benchmark's body is valid"))
@@ -158,7 +158,7 @@ fn contents() -> Vec<(&'static str, &'static str, Read)> {
 }
 
 /// Converts the profiles to gzipped pprof, as agents send it.
-fn packed(mut series: Vec<PushSeries>) -> Vec<PushSeries> {
+fn packed(mut series: Vec<IncomingSeries>) -> Vec<IncomingSeries> {
     for profile in series.iter_mut().flat_map(|series| &mut series.profiles) {
         let pprof = std::mem::take(&mut profile.content).into_pprof();
         let plain = if pprof.starts_with(&[0x1f, 0x8b]) { gunzip(&pprof) } else { pprof.to_vec() };
@@ -171,7 +171,7 @@ fn formats(c: &mut Criterion) {
     let runtime = Runtime::new().expect("a runtime");
     let distributor = distributor();
     let tenant = TenantId::anonymous();
-    let push = |series: Vec<PushSeries>| {
+    let push = |series: Vec<IncomingSeries>| {
         runtime.block_on(distributor.push(&tenant, PushBatch { series })).expect("the push succeeds");
     };
     let only = std::env::var("ONLY").ok();

@@ -8,7 +8,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
-    Distributor, DistributorConfig, DistributorCount, DistributorDeps, ProfileContent, PushBatch, PushSeries,
+    Distributor, DistributorConfig, DistributorCountFn, DistributorDeps, IncomingSeries, ProfileContent, PushBatch,
     UnvalidatedProfile,
 };
 use flamelake_model::{StatusError, TenantId};
@@ -37,7 +37,7 @@ fn distributor() -> Arc<Distributor> {
         clock: FakeClock::default().to_shared_clock(),
         limits: Arc::new(Arc::new(limits)),
         ingester: Arc::new(NullIngester),
-        distributors: DistributorCount::single(),
+        distributors: DistributorCountFn::single(),
         registry: prometheus::Registry::new(),
     };
     Distributor::new(DistributorConfig::default(), deps)
@@ -57,7 +57,7 @@ fn push(c: &mut Criterion) {
         let pprof = profile(file);
         group.throughput(Throughput::Bytes(gunzip(&pprof).len() as u64));
         let labels = [("__name__", "process_cpu"), ("service_name", "bench"), ("pod", "p")];
-        let series = PushSeries {
+        let series = IncomingSeries {
             labels: labels.map(|(n, v)| (n.to_owned(), v.to_owned())).to_vec(),
             profiles: vec![UnvalidatedProfile { content: ProfileContent::Pprof(pprof.into()), id: String::new() }],
         };

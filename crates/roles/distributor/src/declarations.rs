@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_formats::PushSeries;
+use flamelake_formats::IncomingSeries;
 use flamelake_model::{TenantId, is_gauge_profile_type, label_name};
 
 use crate::error::DiscardReason;
@@ -43,7 +43,11 @@ pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> O
 }
 
 /// Records the services that send cumulative values, for `/api/v1/discarded`. Returns a warning for the client if there is such a service.
-pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[PushSeries]) -> Option<&'static str> {
+pub(crate) fn report_cumulative(
+    metrics: &Metrics,
+    tenant: &TenantId,
+    series: &[IncomingSeries],
+) -> Option<&'static str> {
     let cumulative = series.iter().filter(|series| is_cumulative(series));
     let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
     for service in &services {
@@ -56,7 +60,7 @@ pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[
 
 /// Whether a series declares that its values are cumulative, so that each profile includes the earlier ones. Go's godeltaprof library
 /// always sends only the change since its previous profile, so its `__delta__` label is ignored.
-fn is_cumulative(series: &PushSeries) -> bool {
+fn is_cumulative(series: &IncomingSeries) -> bool {
     series.label(label_name::CONVERT_TO_DELTAS_LABEL) == "true"
         && !series.label(label_name::NAME).starts_with("godeltaprof_")
 }

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use flamelake_formats::otlp::UndecodedExportRequest;
 use flamelake_formats::{
-    DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams, ProfileContent, ProfileFileFormat, PushSeries,
-    decode_profile_body,
+    DecodeLimits, DecodedRequestBody, FormatError, IncomingSeries, IngestQueryParams, ProfileContent,
+    ProfileFileFormat, decode_profile_body,
 };
 use flamelake_model::label_name;
 use flamelake_pprof::{ProtobufFieldValue, append_field};
@@ -39,12 +39,12 @@ pub fn decode_profile_file(
     let batch = otlp::decode_batch(&request, false, request_params.from_ns)
         .map_err(|error| FormatError::Malformed(error.message))?;
     let apply =
-        |all: Vec<PushSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
+        |all: Vec<IncomingSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
     Ok(DecodedRequestBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })
 }
 
 /// Applies the sender's service name, labels and time to an OTLP series. Other labels from the file are kept.
-fn apply_request_params(mut series: PushSeries, source: &IngestQueryParams) -> PushSeries {
+fn apply_request_params(mut series: IncomingSeries, source: &IngestQueryParams) -> IncomingSeries {
     let mut set = |name: &str, value: &str| {
         series.labels.retain(|(other, _)| other != name);
         series.labels.push((name.to_owned(), value.to_owned()));

@@ -13,7 +13,7 @@ use axum::routing::any;
 use axum::{Json, Router};
 use bytes::Bytes;
 use flamelake_config::Limits;
-use flamelake_formats::{DecodedRequestBody, FormatError, IngestQueryParams, ProfileFileFormat, PushSeries};
+use flamelake_formats::{DecodedRequestBody, FormatError, IncomingSeries, IngestQueryParams, ProfileFileFormat};
 use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::content_encoding::{self, BodyDecompressionError};
 use flamelake_rpc::{HttpError, RpcError, TenancyMode};
@@ -275,7 +275,7 @@ pub fn decode_ingest_body(
     body: &Bytes,
     limits: &Limits,
     now_ns: i64,
-) -> Result<Vec<PushSeries>, String> {
+) -> Result<Vec<IncomingSeries>, String> {
     let (source, format) = query::parse(query, content_type, now_ns)?;
     let decoded = decode_profile_file(body, content_type, format, &source, decode_limits(limits));
     decoded.map(|decoded| decoded.series).map_err(|refused| refused.to_string())

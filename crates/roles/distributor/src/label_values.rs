@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use flamelake_model::empty_profile::is_hidden_label;
+use flamelake_model::empty_profile::is_storage_marker_label;
 use flamelake_wire::pushes::DistinctLabelValueCount;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -83,7 +83,7 @@ impl LabelValues {
     pub(crate) fn insert(&mut self, name: &str, value: &str) {
         if let Some(values) = self.0.get_mut(name) {
             values.insert(value);
-        } else if self.0.len() < NAMES_MAX && !is_hidden_label(name) {
+        } else if self.0.len() < NAMES_MAX && !is_storage_marker_label(name) {
             self.0.entry(name.to_owned()).or_default().insert(value);
         }
     }

@@ -43,10 +43,10 @@ mod error;
 
 pub use batch::PushBatch;
 pub use config::DistributorConfig;
-pub use distributors::DistributorCount;
+pub use distributors::DistributorCountFn;
 pub use error::{DiscardReason, PushError};
 pub use file::decode_profile_file;
-pub use flamelake_formats::{ProfileContent, PushSeries, UnvalidatedProfile};
+pub use flamelake_formats::{IncomingSeries, ProfileContent, UnvalidatedProfile};
 pub use http::{decode_ingest_body, ingest_routes};
 pub use reports::push_statistics_routes;
 pub use route::{IngesterRouter, IngesterRouterDeps};

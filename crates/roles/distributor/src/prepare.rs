@@ -308,7 +308,7 @@ impl Pipeline<'_> {
     /// Merges equal samples and returns how many remain. Negative values count as 0.
     fn normalise(&mut self, decision: &SamplingDecision) -> Result<usize, NotStored> {
         if *decision == SamplingDecision::Stripped {
-            self.decoder.replace_samples_with_totals();
+            self.decoder.collapse_into_one_sample();
         }
         self.decoder.normalise();
         let samples = self.decoder.normalised_sample_count();
@@ -362,7 +362,7 @@ impl Pipeline<'_> {
             // lists the sample types that queries average over time.
             set(&mut group.labels, label_name::LABEL_LISTING_GAUGE_TYPES, None);
             if *decision == SamplingDecision::Stripped {
-                set(&mut group.labels, label_name::LABEL_MARKING_DROPPED_STACKS, Some("true"));
+                set(&mut group.labels, label_name::SAMPLED_OUT_MARKER, Some("true"));
             }
             if limits.sanitizes {
                 self.tally.sanitized += labels::sanitize(&mut group.labels)?;
@@ -432,7 +432,7 @@ impl Pipeline<'_> {
         let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
-        let content = self.decoder.uncompressed_bytes_or_content_hash();
+        let content = self.decoder.content_identity_bytes();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 

@@ -26,7 +26,7 @@ use crate::relabel::PushRules;
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
 use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
-use crate::{Distributor, PushBatch, PushSeries, UnvalidatedProfile};
+use crate::{Distributor, IncomingSeries, PushBatch, UnvalidatedProfile};
 
 /// A push gets one `distributor.push.timeout` for each started portion of this many bytes. For example, 9 MiB of encoded profiles get three
 /// times the timeout.
@@ -56,8 +56,8 @@ impl Distributor {
     pub(crate) async fn push_decoded(
         &self,
         tenant: &TenantId,
-        series: Vec<PushSeries>,
-        idle: Vec<PushSeries>,
+        series: Vec<IncomingSeries>,
+        idle: Vec<IncomingSeries>,
     ) -> Result<PushReport, RpcError> {
         let is_only_idle = series.is_empty();
         let report = self.push_each(tenant, series, idle).await;
@@ -69,8 +69,8 @@ impl Distributor {
     async fn push_each(
         &self,
         tenant: &TenantId,
-        series: Vec<PushSeries>,
-        idle: Vec<PushSeries>,
+        series: Vec<IncomingSeries>,
+        idle: Vec<IncomingSeries>,
     ) -> Result<PushReport, RpcError> {
         let limits = self.limits.for_tenant(tenant);
         let idle = jobs(idle, &limits);
@@ -250,7 +250,7 @@ fn missing_outcome() -> StatusError {
 }
 
 /// Creates one job per profile in request order, with normalised labels.
-fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<ProfileJob> {
+fn jobs(batch: Vec<IncomingSeries>, limits: &Limits) -> Vec<ProfileJob> {
     // A single profile cannot be a duplicate within its request, so its content need not be hashed.
     let is_alone = batch.iter().map(|series| series.profiles.len()).sum::<usize>() < 2;
     let mut repeats = RepeatCounter::default();

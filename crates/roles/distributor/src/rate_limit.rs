@@ -8,7 +8,7 @@ use flamelake_model::TenantId;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
-use crate::distributors::DistributorCount;
+use crate::distributors::DistributorCountFn;
 
 /// When this many tenants have a token bucket, the buckets of idle tenants are removed.
 const TENANTS_MAX: usize = 10_000;
@@ -18,7 +18,7 @@ const TENANTS_MAX: usize = 10_000;
 #[derive(Debug)]
 pub(crate) struct RateLimiter {
     clock: SharedClock,
-    distributors: DistributorCount,
+    distributors: DistributorCountFn,
     buckets: Mutex<HashMap<TenantId, Bucket>>,
 }
 
@@ -58,7 +58,7 @@ impl Rate {
 }
 
 impl RateLimiter {
-    pub(crate) fn new(clock: SharedClock, distributors: DistributorCount) -> Self {
+    pub(crate) fn new(clock: SharedClock, distributors: DistributorCountFn) -> Self {
         Self { clock, distributors, buckets: Mutex::default() }
     }
 
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn a_refusal_says_when_the_request_will_pass() {
         let clock = FakeClock::default();
-        let limiter = RateLimiter::new(clock.to_shared_clock(), DistributorCount::single());
+        let limiter = RateLimiter::new(clock.to_shared_clock(), DistributorCountFn::single());
         let tenant = TenantId::anonymous();
         assert!(limiter.allow(&tenant, RATE, 10));
         for (overdrawn, bytes, wait_ms) in [(0, 10, 2500), (0, 1, 250), (6, 2, 2000)] {
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn the_bucket_empties_and_fills_with_time() {
         let clock = FakeClock::default();
-        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCount::single());
+        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCountFn::single());
         let tenant = TenantId::anonymous();
         assert!(limiter.allow(&tenant, RATE, 2), "starts full");
         assert!(!limiter.allow(&tenant, RATE, 1));
@@ -172,7 +172,7 @@ mod tests {
     #[test]
     fn more_than_a_burst_passes_a_full_bucket_and_is_paid_for() {
         let clock = FakeClock::default();
-        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCount::single());
+        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCountFn::single());
         let tenant = TenantId::anonymous();
         assert!(limiter.allow(&tenant, RATE, 1));
         assert!(!limiter.allow(&tenant, RATE, 10), "the bucket is not full");
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn tenants_have_buckets_of_their_own_and_zero_is_off() {
-        let limiter = RateLimiter::new(FakeClock::default().to_shared_clock(), DistributorCount::single());
+        let limiter = RateLimiter::new(FakeClock::default().to_shared_clock(), DistributorCountFn::single());
         let a = TenantId::parse("a").unwrap();
         let b = TenantId::parse("b").unwrap();
         assert!(limiter.allow(&a, RATE, 2) && !limiter.allow(&a, RATE, 2));
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     fn the_rate_is_divided_among_the_distributors_and_the_burst_is_not() {
         let clock = FakeClock::default();
-        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCount(Arc::new(|| 4)));
+        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCountFn(Arc::new(|| 4)));
         let tenant = TenantId::anonymous();
         assert!(limiter.allow(&tenant, RATE, 2), "a whole burst");
         clock.advance(Duration::from_millis(500));
@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn idle_tenants_are_forgotten() {
         let clock = FakeClock::default();
-        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCount::single());
+        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCountFn::single());
         for number in 0..TENANTS_MAX {
             assert!(limiter.allow(&TenantId::parse(&number.to_string()).unwrap(), RATE, 1));
         }
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn a_tenant_with_a_high_limit_does_not_refill_the_buckets_of_others() {
         let clock = FakeClock::default();
-        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCount::single());
+        let limiter = RateLimiter::new(Arc::new(clock.clone()), DistributorCountFn::single());
         for number in 0..TENANTS_MAX {
             assert!(limiter.allow(&TenantId::parse(&number.to_string()).unwrap(), RATE, 2));
         }

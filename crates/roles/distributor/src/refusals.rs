@@ -9,7 +9,7 @@ use std::sync::Arc;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_model::{TenantId, TenantLife, TenantLives};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_wire::pushes::{self, PushOutcome as Outcome, PushRefusalSummary};
+use flamelake_wire::pushes::{self, PushOutcome as Outcome, RefusedProfileTally};
 use parking_lot::Mutex;
 
 use crate::error::DiscardReason;
@@ -135,12 +135,12 @@ impl Refusals {
 }
 
 /// Groups the refusals of the last hour by service, reason and outcome. Both the input and the result are ordered newest first.
-pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<PushRefusalSummary> {
+pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<RefusedProfileTally> {
     let oldest_ms = now_ms - RECENT_MS;
-    let mut groups: Vec<PushRefusalSummary> = Vec::new();
+    let mut groups: Vec<RefusedProfileTally> = Vec::new();
     for one in refusals.iter().filter(|one| one.time_ms >= oldest_ms) {
         let outcome = find_outcome(one);
-        let is_alike = |own: &&mut PushRefusalSummary| {
+        let is_alike = |own: &&mut RefusedProfileTally| {
             (&*own.reason, &own.service_name, own.outcome) == (one.reason.name(), &one.service_name, outcome)
         };
         match groups.iter_mut().find(is_alike) {
@@ -149,7 +149,7 @@ pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<PushRefusalSum
                 let Refusal { time_ms, reason, service_name, profiles, message, .. } = one.clone();
                 let remedy = reason.remedy().to_owned();
                 let reason = reason.name().to_owned();
-                groups.push(PushRefusalSummary { time_ms, reason, service_name, outcome, profiles, message, remedy });
+                groups.push(RefusedProfileTally { time_ms, reason, service_name, outcome, profiles, message, remedy });
             }
         }
     }

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use flamelake_api::roles::inquiry::{
-    BroadcastHandler, BroadcastTopic, Broadcaster, decode_broadcast_json, encode_cluster_message_as_json,
+    BroadcastHandler, Broadcaster, ClusterBroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
@@ -79,8 +79,10 @@ impl Reports {
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
-        let answers =
-            self.members.ask_in_json(BroadcastTopic::Pushes, encode_cluster_message_as_json(&(report, names))).await;
+        let answers = self
+            .members
+            .ask_in_json(ClusterBroadcastTopic::Pushes, encode_cluster_message_as_json(&(report, names)))
+            .await;
         let encode = move || {
             let parts = Vec::from_iter(
                 answers.iter().filter_map(|(_, answer)| decode_broadcast_json(answer.as_ref().ok()?).ok()),

@@ -8,9 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::{
-    AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes, ProfileToAppend,
-};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi, NamedMemberClient, ProfileToAppend, PushRouter};
 use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
@@ -21,7 +19,7 @@ use prometheus::{IntCounterVec, IntGauge, Registry};
 use tracing::Instrument as _;
 
 use crate::DistributorConfig;
-use crate::distributors::DistributorCount;
+use crate::distributors::DistributorCountFn;
 use crate::shard_rates::ShardRates;
 
 /// Maximum number of ingesters that are tried for one encoded profile.
@@ -30,11 +28,11 @@ const INGESTERS_MAX: usize = 3;
 /// The dependencies of [`IngesterRouter`].
 pub struct IngesterRouterDeps {
     /// Finds the ingesters for a service in the ring.
-    pub members: Arc<dyn IngestersForPushes>,
+    pub members: Arc<dyn PushRouter>,
     /// The source of time for measuring the rates of services.
     pub clock: SharedClock,
     /// The number of distributors that share a service's pushes.
-    pub distributors: DistributorCount,
+    pub distributors: DistributorCountFn,
     /// Where metrics are registered.
     pub registry: Registry,
 }
@@ -47,7 +45,7 @@ impl std::fmt::Debug for IngesterRouterDeps {
 
 /// Accepts encoded profiles through the same API as a single ingester, and routes each to the right ingester of a cluster.
 pub struct IngesterRouter {
-    members: Arc<dyn IngestersForPushes>,
+    members: Arc<dyn PushRouter>,
     tenant_rates: ShardRates,
     service_rates: ShardRates,
     passed_on: IntCounterVec,
@@ -66,7 +64,7 @@ struct PendingFrame {
     /// The position of this encoded profile in the append request.
     at: usize,
     frame: Bytes,
-    candidates: Arc<[ClusterMemberHandle<dyn IngesterAppendApi>]>,
+    candidates: Arc<[NamedMemberClient<dyn IngesterAppendApi>]>,
     /// The index of the ingester to try first, in the list of candidate ingesters.
     first: usize,
     /// The number of ingesters that have refused this profile so far.
@@ -75,7 +73,7 @@ struct PendingFrame {
 
 impl PendingFrame {
     /// The next ingester to try, counting from `first` and wrapping around. `None` if no attempts remain.
-    fn candidate(&self) -> Option<&ClusterMemberHandle<dyn IngesterAppendApi>> {
+    fn candidate(&self) -> Option<&NamedMemberClient<dyn IngesterAppendApi>> {
         let in_reach = self.refusals < self.candidates.len().min(INGESTERS_MAX);
         in_reach.then(|| &self.candidates[(self.first + self.refusals) % self.candidates.len()])
     }
@@ -84,7 +82,7 @@ impl PendingFrame {
 /// The ingesters for a service. The service's series are divided among the first `shards` of them. The others are their neighbours on the
 /// hash ring, which serve as fallbacks.
 struct Candidates {
-    members: Arc<[ClusterMemberHandle<dyn IngesterAppendApi>]>,
+    members: Arc<[NamedMemberClient<dyn IngesterAppendApi>]>,
     shards: usize,
 }
 

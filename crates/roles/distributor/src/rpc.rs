@@ -13,7 +13,7 @@ use crate::declarations::report_cumulative;
 use crate::error::DiscardReason;
 use crate::otlp;
 use crate::refusals::DiscardReport;
-use crate::{Distributor, ProfileContent, PushBatch, PushSeries, UnvalidatedProfile};
+use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
 /// The OTLP paths: one for gRPC and two for HTTP. Some collectors are configured with the prefix `/otlp`.
@@ -98,7 +98,7 @@ async fn export(
 ///
 /// # Errors
 /// A message that describes why the body is invalid.
-pub fn decode_otlp_export(body: bytes::Bytes, now_ns: i64) -> Result<Vec<PushSeries>, String> {
+pub fn decode_otlp_export(body: bytes::Bytes, now_ns: i64) -> Result<Vec<IncomingSeries>, String> {
     let request = UndecodedExportRequest::decode(body).map_err(|error| error.to_string())?;
     otlp::decode_batch(&request, false, now_ns).map(|batch| batch.series).map_err(|error| error.message)
 }
@@ -107,7 +107,7 @@ impl From<PushRequest> for PushBatch {
     /// Converts the request to a batch. Drops the annotations (metadata of profiles) that the client sent, because only the server sets
     /// them (docs/compatibility/ingest.md#order-of-the-steps).
     fn from(request: PushRequest) -> Self {
-        let series = request.series.into_iter().map(|series| PushSeries {
+        let series = request.series.into_iter().map(|series| IncomingSeries {
             labels: series.labels.into_iter().map(|label| (label.name, label.value)).collect(),
             profiles: series
                 .samples

@@ -11,7 +11,7 @@ use prometheus::Registry;
 
 use crate::DistributorConfig;
 use crate::active_series::ActiveSeries;
-use crate::distributors::DistributorCount;
+use crate::distributors::DistributorCountFn;
 use crate::inflight::InflightBytes;
 use crate::metrics::Metrics;
 use crate::prepare::Preparer;
@@ -30,7 +30,7 @@ pub struct DistributorDeps {
     /// Receives the encoded profiles: a local ingester, or the router to the ingesters of a cluster.
     pub ingester: Arc<dyn IngesterAppendApi>,
     /// The number of distributors that share a tenant's rate limit.
-    pub distributors: DistributorCount,
+    pub distributors: DistributorCountFn,
     /// Where metrics are registered.
     pub registry: Registry,
     /// Finds the original function names of bundled JavaScript in uploaded source maps, unless uploads are disabled.

@@ -13,7 +13,7 @@ use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 
-use crate::distributors::DistributorCount;
+use crate::distributors::DistributorCountFn;
 
 /// The time constant of the exponential moving average of a rate.
 const WINDOW_SECONDS: f64 = 60.0;
@@ -32,7 +32,7 @@ const SHARDS_MAX: u32 = 1 << 10;
 #[derive(Debug)]
 pub(crate) struct ShardRates {
     clock: SharedClock,
-    distributors: DistributorCount,
+    distributors: DistributorCountFn,
     /// The push rate, in bytes per second, that one ingester accepts for one service. 0 = services are never spread over several ingesters.
     bytes_per_shard: f64,
     spread: IntGauge,
@@ -77,7 +77,7 @@ impl Rate {
 impl ShardRates {
     pub(crate) fn new(
         clock: SharedClock,
-        distributors: DistributorCount,
+        distributors: DistributorCountFn,
         bytes_per_shard: u64,
         spread: IntGauge,
     ) -> Self {
@@ -153,7 +153,7 @@ mod tests {
 
     fn rates(clock: &FakeClock, distributors: usize) -> ShardRates {
         let gauge = IntGauge::new("spread", "of a test").unwrap();
-        ShardRates::new(Arc::new(clock.clone()), DistributorCount(Arc::new(move || distributors)), 1000, gauge)
+        ShardRates::new(Arc::new(clock.clone()), DistributorCountFn(Arc::new(move || distributors)), 1000, gauge)
     }
 
     /// Pushes at a steady rate for `seconds`, and returns the final number of shards.

@@ -50,7 +50,7 @@ impl UsageRules {
     /// gets the same decision.
     pub(crate) fn decide(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> SamplingDecision {
         let Some(ApplicableSamplingRule { group, probability }) =
-            self.sampling.find_keep_probability(groups).filter(|rule| rule.probability < 1.0)
+            self.sampling.applicable_rule(groups).filter(|rule| rule.probability < 1.0)
         else {
             return SamplingDecision::Kept;
         };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flamelake_journal::{DecodedEntryPayload, DurableEntrySink, JournalEntry};
+use flamelake_journal::{CommittedEntryListener, DecodedEntryPayload, JournalEntry};
 use flamelake_model::TenantId;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::clock::SharedClock;
@@ -53,7 +53,7 @@ impl AppliedEpoch {
     }
 }
 
-impl DurableEntrySink for HeadApplier {
+impl CommittedEntryListener for HeadApplier {
     fn epoch_began(&self, log_name: &str) {
         self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0, empty: BTreeSet::new() });
     }

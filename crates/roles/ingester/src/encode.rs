@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::WriteAheadLogRange;
-use flamelake_block::partition::{PartitionStream, initial_used_flags_per_stack};
-use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
+use flamelake_block::partition::{PartitionStream, cleared_stack_usage_mask};
+use flamelake_block::writer::{BlockProvenance, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::RowsOfOneSeries;
 use flamelake_model::{Labels, TenantId};
@@ -25,7 +25,7 @@ pub(crate) fn encode_blocks(
     let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
         let ulid = catalog.next_block_id(state);
         let log_ranges = log_ranges(generations, state);
-        let identity = BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
+        let identity = BlockProvenance { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
         write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
     };
     partitions(generations, state).chunks(PARTITIONS_MAX).map(write_one).collect()
@@ -85,7 +85,7 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 /// the memory use.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
-    let mut used_stacks = initial_used_flags_per_stack(&*symbols);
+    let mut used_stacks = cleared_stack_usage_mask(&*symbols);
     let mut samples = 0;
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
     let mut stacks = Vec::new();

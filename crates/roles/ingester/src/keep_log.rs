@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_journal::{
-    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, SegmentPossiblyMissedByTakeover,
-    StoredLogReader, open_replayable_logs,
+    Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore, ReplayableLogHandle, UnconfirmedSegment,
+    open_replayable_logs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode};
 use flamelake_pprof::frame::ProfileFrame;
@@ -133,9 +133,9 @@ impl LogKeeper {
         let log = journal.log_name();
         let Some(id) = LogId::parse(&log) else { return Ok(()) };
         let applied = self.shared.apply.epochs().iter().find(|epoch| epoch.log == log).map_or(0, |epoch| epoch.seq);
-        let epoch = StoredLogReader::open(&self.logs, id).await?;
+        let epoch = ReplayableLogHandle::open(&self.logs, id).await?;
         let rows = replay(&self.shared, &epoch, applied).await?;
-        if let Some(late) = journal.segment_possibly_missed_by_takeover() {
+        if let Some(late) = journal.unconfirmed_segment() {
             self.restore_late_ids(&epoch, &late).await?;
         }
         info!(log, applied, profiles = rows, "replayed the rest of the sealed write-ahead log");
@@ -149,8 +149,8 @@ impl LogKeeper {
     /// deleted the segment.
     async fn restore_late_ids(
         &self,
-        epoch: &StoredLogReader,
-        late: &SegmentPossiblyMissedByTakeover,
+        epoch: &ReplayableLogHandle,
+        late: &UnconfirmedSegment,
     ) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();

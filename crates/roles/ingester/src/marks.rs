@@ -54,7 +54,7 @@ pub(crate) async fn acquire(
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
             // Always create a new mark (the catalog entry that directs queries to this ingester). An existing one must not be reused,
             // because a commit that removes it may still be in flight.
-            let mark = shared.catalog.new_unflushed_log_marker(log);
+            let mark = shared.catalog.generate_unflushed_rows_marker(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
             if let Some(state) = shared.catalog.cached_state(&head.tenant) {
@@ -96,7 +96,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     if logs.is_empty() {
         return Ok(());
     }
-    let state = shared.catalog.load_without_detecting_lost_commits(&head.tenant).await;
+    let state = shared.catalog.load_without_periodic_listing(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     commit(shared, head, &missing_marks(shared, &state, &logs), &[]).await?;
     head.mark.state.lock().review_at = Some(shared.clock.monotonic() + shared.config.flush_interval);
@@ -157,7 +157,7 @@ fn needed_logs(
 /// commit them.
 fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<UnflushedRowsMarker> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log_name() == Some(log));
-    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_unflushed_log_marker(log)).collect()
+    logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.generate_unflushed_rows_marker(log)).collect()
 }
 
 async fn commit(
@@ -172,7 +172,7 @@ async fn commit(
     let tenant = &head.tenant;
     // This commit only adds or removes marks (entries that direct queries to an ingester). It cannot conflict with other commits, so every
     // `CatalogCommitOutcome` means success.
-    let outcome = shared.catalog.commit(tenant, Commit::for_markers_of_unflushed_rows(open, close)).await;
+    let outcome = shared.catalog.commit(tenant, Commit::from_marker_changes(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");
     shared.metrics.marks_opened_total.inc_by(open.len() as u64);

@@ -5,7 +5,7 @@ use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_query_engine::{ProfileSourceError, execute_cached};
+use flamelake_query_engine::{ProfileSourceError, execute_query_with_cache};
 use flamelake_runtime::query_memory::run_within_memory_budget;
 
 use crate::error::IngesterError;
@@ -33,8 +33,11 @@ pub(crate) async fn answer(
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedProfileSource::new(&source, &names, &results);
     // This is a closure because `run_within_memory_budget` may run the query again in a mode that needs less memory.
-    let attempt =
-        || shared.cores.run_with_permit(request.tenant.clone(), execute_cached(&source, &request.query, &results));
+    let attempt = || {
+        shared
+            .cores
+            .run_with_permit(request.tenant.clone(), execute_query_with_cache(&source, &request.query, &results))
+    };
     let answer =
         run_within_memory_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
     let mut answer = answer.map_err(|error| match error {
@@ -57,6 +60,6 @@ fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, Ingest
         |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
     let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
     tenant
-        .snapshot(request.catalog_version, request.query.time_range_of_profiles_to_read(), through)
+        .snapshot(request.catalog_version, request.query.scan_time_range(), through)
         .ok_or_else(|| stale(&request.tenant))
 }

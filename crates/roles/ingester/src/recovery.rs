@@ -11,7 +11,9 @@ use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
 use flamelake_journal::LogDeletionOutcome;
-use flamelake_journal::{JournalError, LogId, LogStore, StoredLogReader, WriteAheadLogSegment, open_replayable_logs};
+use flamelake_journal::{
+    JournalError, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
+};
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
@@ -35,7 +37,7 @@ pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<T
             with_rows.push(log);
             continue;
         }
-        match epoch.try_purge().await {
+        match epoch.try_delete().await {
             Ok(LogDeletionOutcome::Complete) => {
                 info!(log, "deleted an old write-ahead log whose rows are all in blocks");
                 shared.forget_old_log(&log);
@@ -78,13 +80,13 @@ pub(crate) async fn recover(
     logs: &Arc<dyn LogStore>,
     ingester: &str,
     owner: LogOwner,
-) -> Result<Vec<StoredLogReader>, IngesterError> {
+) -> Result<Vec<ReplayableLogHandle>, IngesterError> {
     let started = shared.clock.monotonic();
     let epochs = open_replayable_logs(logs, ingester, None).await?;
     if !epochs.is_empty() {
-        shared.catalog.record_existing_write_ahead_log();
+        shared.catalog.mark_installation_as_existing();
     }
-    let mut existing_logs: BTreeSet<String> = epochs.iter().map(StoredLogReader::log_name).collect();
+    let mut existing_logs: BTreeSet<String> = epochs.iter().map(ReplayableLogHandle::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);
     restore_tenants(shared, ingester, &epochs, &existing_logs, owner).await?;
     let mut rows = 0;
@@ -106,7 +108,7 @@ pub(crate) async fn recover(
 /// Damaged parts are reported and skipped, and the rest is still replayed.
 pub(crate) async fn replay(
     shared: &Arc<IngesterState>,
-    epoch: &StoredLogReader,
+    epoch: &ReplayableLogHandle,
     after: u64,
 ) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
@@ -192,7 +194,7 @@ async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Re
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
         let state = load_catalog(shared, &tenant).await?;
-        let found = shared.catalog.uncommitted_blocks(&tenant, &state).await.map_err(catalog_error)?;
+        let found = shared.catalog.list_uncommitted_uploads(&tenant, &state).await.map_err(catalog_error)?;
         if found.iter().flat_map(|block| &block.log_ranges).any(|range| range.log == log && range.from < seq) {
             let evidence = format!("the catalog does not cover segment {seq} of log {log}, which is deleted");
             shared.catalog.repair_after_lost_commits(&tenant, evidence).await.map_err(catalog_error)?;
@@ -332,7 +334,7 @@ async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<V
 async fn restore_tenants(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[StoredLogReader],
+    epochs: &[ReplayableLogHandle],
     existing_logs: &BTreeSet<String>,
     owner: LogOwner,
 ) -> Result<(), IngesterError> {
@@ -378,7 +380,7 @@ async fn drop_watermarks(
 async fn restore_tenant(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[StoredLogReader],
+    epochs: &[ReplayableLogHandle],
     existing_logs: &BTreeSet<String>,
     owner: LogOwner,
     tenant: TenantId,
@@ -433,12 +435,12 @@ fn note_marks(
 async fn adopt_unlisted_blocks(
     shared: &Arc<IngesterState>,
     ingester: &str,
-    epochs: &[StoredLogReader],
+    epochs: &[ReplayableLogHandle],
     tenant: &TenantId,
     state: &Arc<CatalogState>,
 ) -> Result<Option<Arc<CatalogState>>, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
-    let mut found = shared.catalog.uncommitted_blocks(tenant, state).await.map_err(catalog_error)?;
+    let mut found = shared.catalog.list_uncommitted_uploads(tenant, state).await.map_err(catalog_error)?;
     let own = format!("{ingester}/");
     found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
     let Some(block) = found.first() else { return Ok(None) };
@@ -464,7 +466,7 @@ async fn adopt_unlisted_blocks(
 /// checking closes a log permanently, and other ingesters may still be writing theirs.
 async fn are_segments_deleted(
     ingester: &str,
-    epochs: &[StoredLogReader],
+    epochs: &[ReplayableLogHandle],
     block: &BlockMeta,
 ) -> Result<bool, IngesterError> {
     for range in &block.log_ranges {
@@ -492,7 +494,7 @@ pub(crate) async fn has_segments(logs: &Arc<dyn LogStore>, ingester: &str) -> Re
 
 /// Permanently closes (seals) a write-ahead log, and returns the number of its first remaining segment with rows, if any. Returns 0 if a
 /// damaged or missing segment comes before that one, because the lost part may hold rows.
-async fn first_segment_with_rows(epoch: &StoredLogReader) -> Result<Option<u64>, IngesterError> {
+async fn first_segment_with_rows(epoch: &ReplayableLogHandle) -> Result<Option<u64>, IngesterError> {
     epoch.seal().await?;
     let mut segments = epoch.read_segments_after(0).await?;
     while let Some(segment) = segments.next().await {

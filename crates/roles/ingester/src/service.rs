@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
 use flamelake_journal::LogPosition;
-use flamelake_journal::{JournalConfig, LogId, StoredLogReader};
+use flamelake_journal::{JournalConfig, LogId, ReplayableLogHandle};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
@@ -95,7 +95,7 @@ impl Ingester {
         // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
         let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
         for id in written.filter_map(|log| LogId::parse(&log)) {
-            self.shared.add_old_logs(vec![StoredLogReader::open(&self.deps.logs, id).await?]);
+            self.shared.add_old_logs(vec![ReplayableLogHandle::open(&self.deps.logs, id).await?]);
         }
         if let Some(log) = delete_covered(&self.shared).await.into_iter().next() {
             return Err(IngesterError::LogNotDeleted { log });
@@ -113,7 +113,7 @@ impl Ingester {
     }
 
     /// Whether this ingester has written all its rows into blocks and deleted its logs.
-    pub fn has_deleted_logs(&self) -> bool {
+    pub fn is_wal_deleted(&self) -> bool {
         self.has_deleted_logs.load(Ordering::Relaxed)
     }
 
@@ -121,7 +121,7 @@ impl Ingester {
     /// such logs were written by the same server under an earlier `ring.instance-id`.
     #[boxed]
     pub async fn recover_other_ingesters(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
-        for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own_ingester_id) {
+        for name in self.ingester_ids_with_wal().await?.iter().filter(|name| *name != own_ingester_id) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_dead_ingester(name).await?;
                 info!(
@@ -167,7 +167,7 @@ impl Ingester {
     }
 
     /// The names of all ingesters that have a log.
-    pub async fn list_ingesters_with_logs(&self) -> Result<Vec<String>, IngesterError> {
+    pub async fn ingester_ids_with_wal(&self) -> Result<Vec<String>, IngesterError> {
         Ok(self.deps.logs.ingesters().await?)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_catalog::CatalogStore;
 use flamelake_debuginfo::Symboliser;
-use flamelake_journal::{Journal, StoredLogReader};
+use flamelake_journal::{Journal, ReplayableLogHandle};
 use flamelake_model::{ProfileId, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::SharedQueryResultCache;
@@ -59,7 +59,7 @@ pub(crate) struct IngesterState {
     pub(crate) tasks: BackgroundTasks,
     /// The write-ahead logs that accept no more writes, of this ingester and of the ingesters that it has recovered. Their rows are in
     /// blocks or in this ingester's memory.
-    old_logs: Mutex<Vec<Arc<StoredLogReader>>>,
+    old_logs: Mutex<Vec<Arc<ReplayableLogHandle>>>,
     /// Notified when some write-ahead logs may be ready for deletion, because all their rows are in blocks.
     pub(crate) cleanup_requested: Notify,
     /// Held while logs are being deleted.
@@ -153,7 +153,7 @@ impl IngesterState {
     }
 
     /// Starts tracking write-ahead logs that were permanently closed, so that they are deleted once all their rows are in blocks.
-    pub(crate) fn add_old_logs(&self, epochs: Vec<StoredLogReader>) {
+    pub(crate) fn add_old_logs(&self, epochs: Vec<ReplayableLogHandle>) {
         let mut known = self.old_logs.lock();
         for epoch in epochs {
             if known.iter().all(|other| other.id() != epoch.id()) {
@@ -163,7 +163,7 @@ impl IngesterState {
         self.cleanup_requested.notify_one();
     }
 
-    pub(crate) fn old_logs(&self) -> Vec<Arc<StoredLogReader>> {
+    pub(crate) fn old_logs(&self) -> Vec<Arc<ReplayableLogHandle>> {
         self.old_logs.lock().clone()
     }
 

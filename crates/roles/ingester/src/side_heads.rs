@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_journal::{JournalError, LogStore, StoredLogReader, open_replayable_logs};
+use flamelake_journal::{JournalError, LogStore, ReplayableLogHandle, open_replayable_logs};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use futures::StreamExt;
@@ -175,7 +175,7 @@ impl SideHeads {
     async fn read_epoch(
         &self,
         side: &SideHead,
-        epoch: &StoredLogReader,
+        epoch: &ReplayableLogHandle,
         progress: &mut ReadProgress,
         missing: &str,
     ) -> Result<(), IngesterError> {

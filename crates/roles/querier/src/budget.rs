@@ -83,5 +83,5 @@ pub(crate) async fn charge_profile_response(encoded: &[u8]) {
 
 /// Keeps the memory reservation `charge` until the response has been sent, because the response is encoded after the query has ended.
 pub(crate) fn hold_until_sent(charge: MemoryReservation) {
-    RequestMemoryAccount::current().hold_query_reservation(charge);
+    RequestMemoryAccount::current().hold_until_response(charge);
 }

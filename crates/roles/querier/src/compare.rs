@@ -15,7 +15,7 @@ mod slices;
 
 use flamelake_analysis::compare::BlamedFunction;
 use flamelake_analysis::compare::{
-    Comparison, ComparisonParameters, ComparisonTable, ProfileComparisonOptions, TimeSliceOrProcess,
+    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions,
     compare_profile_sets,
 };
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
@@ -105,11 +105,11 @@ impl Querier {
         let mut table = run_blocking(move || ComparisonTable::new(&[old, new], usual_sample)).await?;
         let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
-            table = reader.read_slices(table, TimeSliceOrProcess::Slice(side)).await?;
+            table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
             table = reader
                 .read_processes(
                     table,
-                    TimeSliceOrProcess::Process(side),
+                    ComparisonRowScope::Process(side),
                     sides[side].choose_representative_processes(&sides[1 - side]),
                 )
                 .await?;
@@ -136,7 +136,7 @@ impl Querier {
                 match Box::pin(SideReader::read_coverage(self, caller, &history)).await {
                     Ok(mut earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
-                        table = earlier.read_slices(table, TimeSliceOrProcess::History).await?;
+                        table = earlier.read_slices(table, ComparisonRowScope::History).await?;
                     }
                     Err(error) => {
                         let text = format!("Its history could not be read, so it is not used: {}.", error.message);
@@ -147,10 +147,10 @@ impl Querier {
         }
         let mut found = run_blocking(move || compare_profile_sets(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
-        if let Some(BlamedFunction { name: function, explanation }) = found.find_main_regression_explanation_mut()
-            && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.build_callee_stack_filter())).await
+        if let Some(BlamedFunction { name: function, explanation }) = found.blamed_function_mut()
+            && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.blamed_callee_filter())).await
         {
-            explanation.choose_source_line(&lines);
+            explanation.set_blamed_line(&lines);
             found.summary = found.summarise(str::to_owned);
         }
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
@@ -175,7 +175,7 @@ impl Querier {
 /// instead.
 async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) -> Result<(T, T), StatusError> {
     let [before, after] = sides.map(Box::pin);
-    if QueryMemoryAccount::current().should_save_memory() {
+    if QueryMemoryAccount::current().should_minimise_memory_use() {
         Ok((before.await?, after.await?))
     } else {
         futures::try_join!(before, after)

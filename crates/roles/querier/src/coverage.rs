@@ -54,7 +54,7 @@ impl Querier {
         if step_ms != steps.step_ms() && reads_hourly_sums(&input.selections[0].selector) {
             steps = TimeSteps::new(range, Some(step_ms));
         }
-        let mut cell_ms = steps.interval_for_summarising_pushes_ms();
+        let mut cell_ms = steps.push_summary_resolution_ms();
         let mut sample_labels = SampleLabelNames::default();
         let parts = loop {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {

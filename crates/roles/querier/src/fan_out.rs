@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterMembershipSnapshot, IngestersForQueries, StoreGatewayApi};
+use flamelake_api::roles::{IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi};
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
@@ -56,7 +56,7 @@ impl ReplanCause {
 #[derive(Clone)]
 pub(crate) struct FanOut {
     pub(crate) catalog: Arc<dyn Catalog>,
-    pub(crate) ingesters: Arc<dyn IngestersForQueries>,
+    pub(crate) ingesters: Arc<dyn QueryIngesterLocator>,
     pub(crate) gateways: Arc<dyn StoreGatewayApi>,
     /// The value of `querier.partial-results`.
     pub(crate) partial: bool,

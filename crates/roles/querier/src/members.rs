@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi};
+use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, NamedMemberClient};
 use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 
@@ -13,7 +13,7 @@ use crate::merge::{gather, merge};
 /// The ingesters in the ring at the time a query was planned, and how to handle their failures.
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
-    pub(crate) members: Vec<ClusterMemberHandle<dyn IngesterQueryApi>>,
+    pub(crate) members: Vec<NamedMemberClient<dyn IngesterQueryApi>>,
     /// The ingesters that register in a tenant's catalog before they accept its rows. A query can skip such an ingester if the catalog does
     /// not name it.
     pub(crate) marking: BTreeSet<String>,
@@ -46,7 +46,7 @@ impl AllIngesters {
         let mut shared = request.clone();
         // Ingesters may send back complete call trees up to a total size in bytes that the query sets. Give each ingester an equal share of
         // that size.
-        shared.query.reduce_max_untruncated_tree_bytes(|bytes| bytes / asked.len());
+        shared.query.lower_pruning_threshold_bytes(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
             // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own

@@ -3,7 +3,7 @@
 use flamelake_model::StatusError;
 use flamelake_model::merge::QueryResultMerger;
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
-use flamelake_pprof::PprofSum;
+use flamelake_pprof::PprofMerger;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::error::QuerierError;
@@ -16,10 +16,10 @@ pub(crate) async fn merge(
     if parts.len() == 1 {
         return Ok(parts.remove(0));
     }
-    let mut merger = QueryResultMerger::<PprofSum>::new(query, flamelake_runtime::memory::memory_limit_bytes());
-    let is_quick = parts.is_empty() || merger.is_cheap_to_add(&parts);
+    let mut merger = QueryResultMerger::<PprofMerger>::new(query, flamelake_runtime::memory::memory_limit_bytes());
+    let is_quick = parts.is_empty() || merger.can_merge_without_blocking(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
-    let charge = MemoryReservation::reserve(held + merger.estimate_bytes_to_add(&parts)).await;
+    let charge = MemoryReservation::reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;
     let merge = move || {
         let _charge = charge;
         parts.into_iter().try_for_each(|part| merger.add(part))?;

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Release};
-use flamelake_analysis::overview::level::TimeSeriesMedianAndSpread;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic, measurement_display_name};
+use flamelake_analysis::overview::level::SeriesBaseline;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, InvestigationHint, MeasurementOverview, ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, InvestigationHint, ProfileTypeOverview, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::LabelGroupRow;
@@ -43,7 +43,7 @@ pub type ServiceFindingsCallback = Arc<
 
 /// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
 struct Section {
-    overview: MeasurementOverview,
+    overview: ProfileTypeOverview,
     change: Option<InvestigationHint>,
     endpoints: Vec<(String, EndpointOrPodCostShare)>,
     pods: Vec<(String, EndpointOrPodCostShare)>,
@@ -151,9 +151,9 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     let (usual, usual_source) = read_usual(source, &points, step_ms).await?;
     let deviations = usual.map(|level| level.find_deviations(&points, step_ms, &total.value_unit)).unwrap_or_default();
     let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
-    let overview = MeasurementOverview {
+    let overview = ProfileTypeOverview {
         functions: listed.cloned().collect(),
-        topic: ServiceOverviewTopic::from_measurement_kind(&source.kind),
+        topic: ProfileCategory::from_type_group(&source.kind),
         title: source.title(),
         total,
         step_ms,
@@ -171,7 +171,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     }
     let pods = pod_label.map(|label| list_costs(source, label, measured.groups(label))).unwrap_or_default();
     let describe = |label: &String| {
-        let title = measurement_display_name(&source.kind.name);
+        let title = profile_kind_title(&source.kind.name);
         QueryResultCaveat::new(
             "filter_left_out",
             format!("{title} profiles have no label {label}, so that filter does not apply to them."),
@@ -188,10 +188,9 @@ async fn read_usual<'a>(
     source: &KindProfiles<'a>,
     points: &[(i64, f64)],
     step_ms: i64,
-) -> Result<(Option<TimeSeriesMedianAndSpread>, KindProfiles<'a>), StatusError> {
-    let level_of = |points: &[(i64, f64)]| {
-        TimeSeriesMedianAndSpread::from_values(&Vec::from_iter(points.iter().map(|point| point.1)))
-    };
+) -> Result<(Option<SeriesBaseline>, KindProfiles<'a>), StatusError> {
+    let level_of =
+        |points: &[(i64, f64)]| SeriesBaseline::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
     let (start, end) = source.range();
     if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
         let yesterday = source.within(start - DAY_MS, end - DAY_MS);

@@ -8,13 +8,13 @@ mod summarised;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{FlushedLogPosition, IngesterQuery, StoreGatewayQuery};
+use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, TimeSpan,
 };
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
 
@@ -49,9 +49,7 @@ impl Catalog for CatalogStore {
     }
 
     async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        self.load_without_detecting_lost_commits(tenant)
-            .await
-            .map_err(|error| StatusError::from_error_with_code(&error))
+        self.load_without_periodic_listing(tenant).await.map_err(|error| StatusError::from_error_with_code(&error))
     }
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
@@ -106,7 +104,7 @@ impl Plan {
             let spans = with_data.map(|(_, block)| {
                 Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
             });
-            let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::join));
+            let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::covering_both));
             catalog_answer = Some(PartialResultWithStats { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
@@ -133,7 +131,7 @@ impl Plan {
             }
         }
         let watermarks =
-            state.covered.iter().map(|(log, through)| FlushedLogPosition { log: log.clone(), through: *through });
+            state.covered.iter().map(|(log, through)| WalFlushWatermark { log: log.clone(), through: *through });
         let ingesters = IngesterQuery {
             tenant: tenant.clone(),
             catalog_version: state.version,
@@ -216,11 +214,11 @@ fn reads_samples(query: &PartialQuery) -> bool {
         | PartialQuery::FunctionSums { .. }
         | PartialQuery::Pprof { .. }
         | PartialQuery::FunctionSeries(_) => true,
-        PartialQuery::TimeSeries(series) => series.filter.drops_stacks(),
+        PartialQuery::TimeSeries(series) => series.filter.may_drop_stacks(),
         PartialQuery::Heatmap(heatmap) => heatmap.kind == HeatmapDotKind::Span,
         _ => false,
     };
-    by_kind || !SampleIdMatcher::from_selector(&query.selection().selector).is_empty()
+    by_kind || !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty()
 }
 
 /// The conditions under which a block may hold rows that match the query.
@@ -235,7 +233,7 @@ struct BlockFilter<'a> {
 
 impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
-        let (from, to) = query.time_range_of_profiles_to_read();
+        let (from, to) = query.scan_time_range();
         let selection = query.selection();
         // A coverage query asks when each process pushed profiles, so it must also find profiles without samples. The catalog does not list
         // the types of those profiles, so do not filter blocks by type.
@@ -246,7 +244,7 @@ impl<'a> BlockFilter<'a> {
     }
 
     fn may_match(&self, block: &BlockMeta) -> bool {
-        if !self.overlaps(block.min_time_ns, block.max_time_ns) || !self.services.may_be_in_block(block) {
+        if !self.overlaps(block.min_time_ns, block.max_time_ns) || !self.services.any_may_be_in_block(block) {
             return false;
         }
         match &block.summary {

@@ -11,7 +11,7 @@ use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotal};
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::MemoryReservation;
-use flamelake_wire::parameters::OptionalReportPart;
+use flamelake_wire::parameters::ProfileReportSection;
 
 use self::tables::TableReader;
 use crate::Querier;
@@ -35,7 +35,7 @@ pub(crate) struct ReadingsInput {
     /// Whether the request sets the time between points. If false, the step of `query` is ignored, and one is chosen from the length of the
     /// range.
     pub(crate) is_step_given: bool,
-    pub(crate) parts: Vec<OptionalReportPart>,
+    pub(crate) parts: Vec<ProfileReportSection>,
     pub(crate) by: SelfOrTotal,
     /// The maximum number of groups, of functions and of packages.
     pub(crate) limit: usize,
@@ -45,22 +45,22 @@ pub(crate) struct ReadingsInput {
 }
 
 impl ReadingsInput {
-    fn has(&self, part: OptionalReportPart) -> bool {
+    fn has(&self, part: ProfileReportSection) -> bool {
         self.parts.contains(&part)
     }
 
     fn has_steps(&self) -> bool {
-        self.has(OptionalReportPart::Series)
-            || self.has(OptionalReportPart::Sums)
-            || self.has(OptionalReportPart::FunctionSeries)
+        self.has(ProfileReportSection::Series)
+            || self.has(ProfileReportSection::Sums)
+            || self.has(ProfileReportSection::FunctionSeries)
     }
 
     /// Returns the function whose callers, callees or source lines the request asks for. Returns `None` if it asks for none of these. A
     /// request for callees alone may omit the function, and then gets the whole call tree.
     fn focus(&self) -> Result<Option<String>, StatusError> {
-        let needs_one = self.has(OptionalReportPart::Callers) || self.has(OptionalReportPart::Lines);
+        let needs_one = self.has(ProfileReportSection::Callers) || self.has(ProfileReportSection::Lines);
         match &self.query.functions {
-            _ if !needs_one && !self.has(OptionalReportPart::Callees) => Ok(None),
+            _ if !needs_one && !self.has(ProfileReportSection::Callees) => Ok(None),
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
             FunctionsInput::All if !needs_one => Ok(None),
             _ => Err(StatusError::invalid_argument(
@@ -129,8 +129,11 @@ impl Querier {
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
         let ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
         let unit = types[0].sample_unit.clone();
-        let reads_samples = query.filter.drops_stacks()
-            || input.parts.iter().any(|part| !matches!(part, OptionalReportPart::Series | OptionalReportPart::Sums));
+        let reads_samples = query.filter.may_drop_stacks()
+            || input
+                .parts
+                .iter()
+                .any(|part| !matches!(part, ProfileReportSection::Series | ProfileReportSection::Sums));
         let detail = if reads_samples { Detail::Samples } else { Detail::Totals };
         let (weighted, readings) =
             ResolvedSelection::resolve(self, caller, &selections, query, step_ms, detail).await?;
@@ -147,8 +150,8 @@ impl Querier {
         if !is_stored && report.total.profiles == 0 {
             report.profile_types.clear();
         }
-        report.notes = totals.notes();
-        report.notes.extend(totals.stack_filter_note().filter(|_| query.filter.call_site.is_empty()));
+        report.notes = totals.caveats();
+        report.notes.extend(totals.stack_filter_caveat().filter(|_| query.filter.call_site.is_empty()));
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
         let own_input = (*input).clone();
         let group_by = query.group_by.clone();
@@ -179,7 +182,7 @@ fn with_groups(
         report.timestamps = totals.readings.timestamps();
         report.series = totals.chart_values_by_time_step(None);
     }
-    if input.has(OptionalReportPart::Sums) {
+    if input.has(ProfileReportSection::Sums) {
         report.sums = totals.sample_sums_by_time_step(None);
     }
     let mut groups = totals.rows_by_label_group(group_by);
@@ -187,10 +190,10 @@ fn with_groups(
     groups.truncate(input.limit);
     check_values(groups.len(), "groups", report.timestamps.len())?;
     for (group, mut row) in groups {
-        if input.has(OptionalReportPart::Series) {
+        if input.has(ProfileReportSection::Series) {
             row.series = totals.chart_values_by_time_step(Some(&group));
         }
-        if input.has(OptionalReportPart::Sums) {
+        if input.has(ProfileReportSection::Sums) {
             row.sums = totals.sample_sums_by_time_step(Some(&group));
         }
         report.groups.push(row);

@@ -31,7 +31,7 @@ impl ProfileConsumer {
     fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> PprofMetadata {
         match self {
             Self::Program => PprofMetadata::for_api_query(profile_type, end),
-            Self::File => PprofMetadata::with_actual_timing(profile_type, end, coverage),
+            Self::File => PprofMetadata::for_pprof_file(profile_type, end, coverage),
         }
     }
 }

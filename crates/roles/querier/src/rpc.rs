@@ -61,11 +61,10 @@ impl Querier {
         let router = method!(router, self, "LabelNames", label_names);
         let router = method!(router, self, "LabelValues", label_values);
         let router = method!(router, self, "Series", series_labels);
-        let router =
-            stacktraces(router, self.clone(), async_query_handler.unwrap_or_else(|| Arc::new(self.clone())));
+        let router = stacktraces(router, self.clone(), async_query_handler.unwrap_or_else(|| Arc::new(self.clone())));
         let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
         let export = in_turn!(self, "SelectMergeProfile", merge_profile);
-        let router = router.with_unary_method_returning_protobuf_bytes(
+        let router = router.with_pre_encoded_method(
             "/querier.v1.QuerierService/SelectMergeProfile",
             flamelake_api::profile_to_json,
             export,

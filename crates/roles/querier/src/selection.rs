@@ -12,14 +12,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::goroutines::list_leaf_frames_to_skip;
+use flamelake_analysis::goroutines::goroutine_leaf_trim_patterns;
 use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, TimeSteps};
 use flamelake_analysis::report::ScaledFlameGraph;
 use flamelake_analysis::step_costs::CostsByTimeStep;
 use flamelake_analysis::totals::IncludedSamples;
 use flamelake_analysis::weighted_tree::IntegerWeights;
 use flamelake_analysis::weighted_tree::{
-    WeightedTree, scale_down_for_javascript, to_integer_weights_and_scale, tree_view_to_flame_graph,
+    WeightedCallTree, fit_to_js_safe_integers, to_integer_weights_and_scale, tree_view_to_flame_graph,
 };
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::function_sums::SelfAndTotalByFunction;
@@ -76,7 +76,7 @@ impl Querier {
 /// Returns patterns for the runtime functions that are skipped when looking for the innermost function of a stack. For example, goroutine
 /// profiles skip Go's runtime. The result depends on the profile type of `selection`.
 fn runtime_leaf_skips(selection: &ProfileSelectionCriteria) -> Vec<FunctionRegex> {
-    selection.profile_type.as_ref().map(|id| list_leaf_frames_to_skip(&id.to_string())).unwrap_or_default()
+    selection.profile_type.as_ref().map(|id| goroutine_leaf_trim_patterns(&id.to_string())).unwrap_or_default()
 }
 
 /// A set of profiles that have about the same weight in a rate or average. To compute a function's cost, its sum in each such set is
@@ -338,21 +338,21 @@ impl<'a> ResolvedSelection<'a> {
         let is_weighted = factors.len() > 1;
         let draw = move |top_k: GlobalTopKTree<1>| {
             let drawn = tree_view_to_flame_graph(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
-            if is_weighted { scale_down_for_javascript(drawn) } else { drawn }
+            if is_weighted { fit_to_js_safe_integers(drawn) } else { drawn }
         };
         self.querier.top_k(self.caller, [side.collect()], max_nodes, draw).await
     }
 
     /// Reads the complete call tree, with each profile multiplied by its weight. Also returns the reservation for the tree's memory.
-    pub(crate) async fn tree(&self) -> Result<(WeightedTree, MemoryReservation), StatusError> {
-        let mut tree = WeightedTree::default();
+    pub(crate) async fn tree(&self) -> Result<(WeightedCallTree, MemoryReservation), StatusError> {
+        let mut tree = WeightedCallTree::default();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let trees = self.querier.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
             let part = run_blocking(move || trees.into_tree()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
-            let add = move |tree: &mut WeightedTree| {
+            let add = move |tree: &mut WeightedCallTree| {
                 tree.add_tree_with_weight(part, factor);
                 tree.memory_bytes()
             };

@@ -46,7 +46,7 @@ fn point(point: UnmergedTimeSeriesPoint, checked: &CheckedSeries) -> v1::Point {
         value: point.sum as f64 / divisor as f64,
         timestamp: point.timestamp.0 + checked.shift_ms,
         annotations: point.annotations.iter().map(annotation).collect(),
-        exemplars: point.exemplar().into_iter().map(exemplar).collect(),
+        exemplars: point.best_exemplar().into_iter().map(exemplar).collect(),
     }
 }
 

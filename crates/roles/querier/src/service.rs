@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::meter::UsageMeter;
-use flamelake_api::roles::{IngestersForQueries, OwnCodeRuleStore, StoreGatewayApi};
+use flamelake_api::roles::{OwnCodeRuleStore, QueryIngesterLocator, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
 pub(crate) use flamelake_model::AnswerWithMissingData;
@@ -57,7 +57,7 @@ use crate::tenant_label::CorrectionsByTenant;
 #[derive(Clone)]
 pub struct QuerierDeps {
     /// The source of recent rows, which are not in blocks yet.
-    pub ingesters: Arc<dyn IngestersForQueries>,
+    pub ingesters: Arc<dyn QueryIngesterLocator>,
     /// The source of the rows in committed blocks.
     pub gateways: Arc<dyn StoreGatewayApi>,
     /// Lists each tenant's current blocks, and up to which segment each write-ahead log is stored in them.
@@ -135,7 +135,7 @@ impl Querier {
     /// Like [`Self::new`], but accepts any [`Catalog`], so that tests can pass a fake.
     pub(crate) fn with_catalog(
         config: QuerierConfig,
-        ingesters: Arc<dyn IngestersForQueries>,
+        ingesters: Arc<dyn QueryIngesterLocator>,
         gateways: Arc<dyn StoreGatewayApi>,
         catalog: Arc<dyn Catalog>,
         limits: Arc<dyn LimitsSource>,

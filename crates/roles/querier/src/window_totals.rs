@@ -4,7 +4,7 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{LabelGroupTotal, TimeRangeEmptinessQuery, TimeWindowTotalsQuery, TimeWindowTotalsReader};
+use flamelake_api::roles::{LabelGroupTotal, ProfileAbsenceQuery, ProfileTotalsQuery, ProfileTotalsReader};
 use flamelake_model::StatusError;
 use flamelake_model::query::{FunctionTimeSeries, PartialTimeSeries};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
@@ -14,10 +14,10 @@ use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
 use crate::service::{AnswerWithMissingData, Caller};
 
 #[async_trait]
-impl TimeWindowTotalsReader for Querier {
+impl ProfileTotalsReader for Querier {
     async fn window_totals(
         &self,
-        query: TimeWindowTotalsQuery,
+        query: ProfileTotalsQuery,
     ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
         let caller = Caller::new(std::slice::from_ref(&query.tenant), true);
         let asked = async {
@@ -30,7 +30,7 @@ impl TimeWindowTotalsReader for Querier {
         Box::pin(self.run(&caller, "RecordingRule", asked)).await
     }
 
-    async fn is_silent(&self, query: TimeRangeEmptinessQuery) -> bool {
+    async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
         silence::is_silent(self.fan_out(), &query).await.unwrap_or(false)
     }
 }
@@ -38,11 +38,7 @@ impl TimeWindowTotalsReader for Querier {
 /// These methods compute the value of a recording rule in one time window. They query a time series with the window's length as its step,
 /// and so get a point at each end of the window. Each point covers the time before it, so only the second is used.
 impl Querier {
-    async fn totals(
-        &self,
-        caller: &Caller,
-        query: &TimeWindowTotalsQuery,
-    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
+    async fn totals(&self, caller: &Caller, query: &ProfileTotalsQuery) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let input = SeriesInput {
             profile_type: query.profile_type.to_string(),
             label_selector: query.selector.to_string(),
@@ -64,7 +60,7 @@ impl Querier {
         &self,
         function: String,
         caller: &Caller,
-        query: &TimeWindowTotalsQuery,
+        query: &ProfileTotalsQuery,
     ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let input = FunctionSeriesInput {
             profile_type: query.profile_type.to_string(),
@@ -85,7 +81,7 @@ impl Querier {
     }
 }
 
-fn seconds(query: &TimeWindowTotalsQuery) -> f64 {
+fn seconds(query: &ProfileTotalsQuery) -> f64 {
     (query.end_ms - query.start_ms) as f64 / 1000.0
 }
 

@@ -18,8 +18,7 @@ use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::FinishedSum;
 use flamelake_query_engine::{
-    CacheKey, CacheableQueryResult, QueryCacheHandle, ServiceCostsPerStack, ServiceCostsPerStackBuilder,
-    query_needs_symbols,
+    CacheKey, CacheableQueryResult, MergedProfileBuilder, QueryCacheHandle, ServiceCostsPerStack, query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -156,7 +155,7 @@ impl Subquery {
         };
         let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
         let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
-        let names_version = names.cache_key_from_table_versions(&list_build_ids(outlines, query)).await?;
+        let names_version = names.symbols_cache_key(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
         let timestamp = if let PartialQuery::FunctionSeries(series) = query { find_only_point(series) } else { None };
         Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
@@ -170,7 +169,7 @@ impl Subquery {
 
 /// Returns the part of the query's range in which the blocks have profiles.
 fn find_range(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Option<TimeRange> {
-    let (from, to) = query.time_range_of_profiles_to_read();
+    let (from, to) = query.scan_time_range();
     let first = outlines.iter().map(|outline| outline.first).min()?;
     let last = outlines.iter().map(|outline| outline.last).max()?;
     TimeRange::new(first.max(from.to_ms()), last.min(to.to_ms())).ok()
@@ -234,7 +233,7 @@ fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
 pub(crate) fn cache_block_outline(cache: &QueryCacheHandle, block: &BlockMeta) {
     let key = CacheKey::from_inputs(&block.ulid);
     if cache.get::<BlockOutline>(key).is_none() {
-        cache.insert(key, &Arc::new(BlockOutline::new(block)));
+        cache.try_insert(key, &Arc::new(BlockOutline::new(block)));
     }
 }
 
@@ -247,7 +246,7 @@ pub(crate) async fn choose_subqueries(
     blocks: &[Ulid],
     query: &PartialQuery,
 ) -> Result<Vec<Subquery>, StatusError> {
-    let (from, to) = query.time_range_of_profiles_to_read();
+    let (from, to) = query.scan_time_range();
     let from = from.to_ms();
     let to = to.to_ms();
     let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(CacheKey::from_inputs(block)));
@@ -323,9 +322,9 @@ impl AnswerCache {
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceCostsPerStackBuilder> {
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<MergedProfileBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
-        ServiceCostsPerStackBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
+        MergedProfileBuilder::for_query(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
             .filter(|_| is_worth)
     }
 
@@ -337,10 +336,10 @@ impl AnswerCache {
         &self,
         cache: &QueryCacheHandle,
         subquery: &Subquery,
-        builder: &ServiceCostsPerStackBuilder,
+        builder: &MergedProfileBuilder,
         build: impl Future<Output = Result<FinishedSum, StatusError>>,
     ) -> Result<Arc<ServiceCostsPerStack>, StatusError> {
-        let key = make_key(subquery.sources, builder.input_query());
+        let key = make_key(subquery.sources, builder.sample_selection_query());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
             return Ok(sum);
@@ -348,7 +347,7 @@ impl AnswerCache {
         let FinishedSum { sum, is_complete } = build.await?;
         let sum = Arc::new(sum);
         if is_complete && sum.memory_bytes() <= self.sum_bytes_max {
-            cache.insert_final_result(key, &sum);
+            cache.try_insert_long_lived(key, &sum);
         }
         Ok(sum)
     }
@@ -357,7 +356,7 @@ impl AnswerCache {
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
     pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<ServiceCostsPerStack>(make_key(subquery.sources, builder.input_query()));
+            cache.get::<ServiceCostsPerStack>(make_key(subquery.sources, builder.sample_selection_query()));
         }
     }
 
@@ -394,7 +393,7 @@ impl AnswerCache {
                 let (fits, trees) =
                     done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?;
                 if !fits {
-                    cache.insert_final_result(subquery.key, &Arc::new(OversizedTreeMarker));
+                    cache.try_insert_long_lived(subquery.key, &Arc::new(OversizedTreeMarker));
                 }
                 answer.result = PartialResult::TreeSet(trees);
                 fits
@@ -402,7 +401,7 @@ impl AnswerCache {
             ref other => other.memory_bytes() <= bytes_max,
         };
         if fits {
-            cache.insert_final_result(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
+            cache.try_insert_long_lived(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
         }
         Ok(answer)
     }

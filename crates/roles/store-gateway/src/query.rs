@@ -11,8 +11,8 @@ use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::FinishedSum;
 use flamelake_query_engine::{
-    BlockReadPlan, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, ServiceCostsPerStackBuilder, execute,
-    execute_cached, partitions_with_cached_call_trees,
+    BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, execute_query,
+    execute_query_with_cache, partitions_with_cached_call_trees,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
@@ -55,7 +55,7 @@ pub(crate) async fn query(
         sum: None,
     };
     let attempt = || async {
-        match QueryMemoryAccount::current().should_save_memory() {
+        match QueryMemoryAccount::current().should_minimise_memory_use() {
             true => Box::pin(read_sequentially(&read, &blocks)).await?.finish().await,
             false => Box::pin(read_with_cache(&read, &blocks)).await?.finish().await,
         }
@@ -81,7 +81,7 @@ struct BlockRead {
     exclude_missing: bool,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
-    sum: Option<Arc<ServiceCostsPerStackBuilder>>,
+    sum: Option<Arc<MergedProfileBuilder>>,
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
@@ -150,7 +150,7 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
             && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = QueryMemoryAccount::current().charge_future(read.clone().execute_all(block));
+            let read = QueryMemoryAccount::current().scope(read.clone().execute_all(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
@@ -276,7 +276,7 @@ async fn execute_block(
     cache_block_outline(&read.results, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
-    let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.input_query()));
+    let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.sample_selection_query()));
     let mut unread = list_selected_services(&reader.meta().partitions[selected.clone()], &query);
     let mut parts = PartialAnswers::default();
     let planning = async {
@@ -284,7 +284,8 @@ async fn execute_block(
             parts = answer_from_sums(read, &reader, &query, &mut unread).await?;
         }
         let some = PartitionSubsetView::new(&reader, &unread);
-        BlockReadPlan::new(&reader, &SymbolisedProfileSource::new(&some, &read.names, &read.results), &query).await
+        BlockReadPlan::for_query(&reader, &SymbolisedProfileSource::new(&some, &read.names, &read.results), &query)
+            .await
     };
     let plan = shared.cores.run_with_permit(tenant.clone(), Box::pin(planning)).await?;
     let mut rest = None;
@@ -293,7 +294,7 @@ async fn execute_block(
             parts.append(execute_plan(read, &reader, &query, plan).await?);
             rest = Some(selected.end).filter(|rest| *rest < reader.meta().partitions.len());
         }
-        None => parts.push(shared.cores.run_with_permit(tenant.clone(), execute(&*reader, &query)).await?).await,
+        None => parts.push(shared.cores.run_with_permit(tenant.clone(), execute_query(&*reader, &query)).await?).await,
     }
     // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
@@ -329,7 +330,9 @@ async fn answer_from_sums(
     let mut parts = PartialAnswers::default();
     if !summed.is_empty() {
         let some = PartitionSubsetView::new(reader, &summed);
-        parts.push(execute_cached(&SymbolisedProfileSource::new(&some, names, results), query, results).await?).await;
+        parts
+            .push(execute_query_with_cache(&SymbolisedProfileSource::new(&some, names, results), query, results).await?)
+            .await;
     }
     Ok(parts)
 }
@@ -390,7 +393,7 @@ async fn execute_plan(
         // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
         let mut others: JoinSet<_> =
-            shares.map(|share| QueryMemoryAccount::current().charge_future(share).in_current_span()).collect();
+            shares.map(|share| QueryMemoryAccount::current().scope(share).in_current_span()).collect();
         if let Some(first) = first {
             answers.append(first.await?);
         }
@@ -419,13 +422,13 @@ async fn execute_partitions(
         let mut rest = &*parts;
         while !rest.is_empty() {
             let step = samples.partitions_within_fetch_limit(&reader, rest, ahead_bytes_max).boxed().await?;
-            let _ahead = samples.fetch_uncached_samples(&reader, step).boxed().await?;
+            let _ahead = samples.prefetch_samples(&reader, step).boxed().await?;
             let some = PartitionSubsetView::new(&reader, step);
             let source = SymbolisedProfileSource::new(&some, &read.names, &read.results);
             match &read.sum {
-                None => answers.push(execute_cached(&source, &query, &read.results).await?).await,
+                None => answers.push(execute_query_with_cache(&source, &query, &read.results).await?).await,
                 Some(sum) => {
-                    for full in sum.add_samples(&source, &query).await? {
+                    for full in sum.add_samples_and_spill(&source, &query).await? {
                         answers.push(full.run_query(&read.query, &QueryCacheHandle::default()).await?).await;
                     }
                 }

@@ -32,7 +32,7 @@ impl std::fmt::Debug for StoreGatewayRpc {
     }
 }
 
-/// Creates the gRPC service for `flamelake_rpc::PortRoutes::with_grpc_service`. It rejects messages larger than `message_bytes_max`.
+/// Creates the gRPC service for `flamelake_rpc::RouterBuilder::with_grpc_service`. It rejects messages larger than `message_bytes_max`.
 pub fn store_gateway_service(
     gateway: Arc<dyn StoreGatewayApi>,
     message_bytes_max: usize,
@@ -45,7 +45,7 @@ impl StoreGatewayService for StoreGatewayRpc {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let peer::PeerRequest { message: request, timeout } = peer::accept_peer_request(request)?;
+        let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
@@ -81,7 +81,7 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.reduce_max_untruncated_tree_bytes(|_| bytes_max / 8 * 7);
+        request.query.lower_pruning_threshold_bytes(|_| bytes_max / 8 * 7);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);

@@ -58,9 +58,9 @@ impl MergedAnswer {
     /// keep the async runtime responsive.
     pub(crate) async fn add(mut self, parts: PartialAnswers) -> Result<Self, StatusError> {
         self.charge
-            .resize_to_bytes(self.merger.memory_bytes() + self.merger.estimate_bytes_to_add(&parts.answers))
+            .resize_to_bytes(self.merger.memory_bytes() + self.merger.estimate_merge_memory_bytes(&parts.answers))
             .await;
-        let is_quick = self.merger.is_cheap_to_add(&parts.answers);
+        let is_quick = self.merger.can_merge_without_blocking(&parts.answers);
         // Move the memory reservations into the closure, because it keeps running and using the memory even if the query is cancelled.
         let add = move || {
             let PartialAnswers { answers, charges: _charges } = parts;

@@ -173,7 +173,7 @@ impl Run<'_> {
         let directory = TenantsAndTokensSnapshot::read(&self.request.storage.bucket).await?;
         for (tenant, outcome) in copied {
             match outcome {
-                Ok(part) if directory.was_tenant_erased_after_reading(&tenant, &part.settings) => {
+                Ok(part) if directory.was_tenant_erased_since(&tenant, &part.settings) => {
                     self.fail(&mut manifest, tenant.as_str(), &anyhow!("the tenant was erased during the backup"));
                 }
                 Ok(part) => {

@@ -70,7 +70,7 @@ impl DataLocation {
         };
         for _ in 0..ATTEMPTS_MAX {
             let before = self.list_deletes(tenant).await?;
-            let preview = self.catalog.preview_repaired_state(tenant).await?;
+            let preview = self.catalog.preview_repair(tenant).await?;
             let deletes = self.list_deletes(tenant).await?;
             if count_steps(&before) == count_steps(&deletes) {
                 for (block, reason) in preview.kept_outside_catalog {
@@ -105,7 +105,7 @@ impl DataLocation {
     /// that led to this list, and the usage records.
     pub(crate) async fn list_directory(&self, directory: &TenantsAndTokensSnapshot) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
-        entries.retain(|entry| !directory.predates_stored_change(&entry.key));
+        entries.retain(|entry| !directory.is_older_than_change(&entry.key));
         let objects = entries.into_iter().map(IndexEntry::from_listing).collect();
         Ok(Index { state: serde_json::to_string(directory)?, objects, ..Index::default() })
     }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
 use flamelake_ingester::BlockBuilder;
-use flamelake_journal::{JournalError, StoredLogReader, WriteAheadLogSegment, open_replayable_logs};
+use flamelake_journal::{JournalError, ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs};
 use flamelake_model::TenantId;
 use futures::StreamExt as _;
 
@@ -64,7 +64,7 @@ impl Spool {
 
     async fn read_log(
         &mut self,
-        epoch: &StoredLogReader,
+        epoch: &ReplayableLogHandle,
         wanted: &BTreeSet<TenantId>,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_model::SECOND_NS;
-use flamelake_ring::{HashRingPosition, MemberStateSharedWithPeers, RingHandle, RingSnapshot};
+use flamelake_ring::{HashRingPosition, PublishedMemberState, RingHandle, RingSnapshot};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -57,11 +57,11 @@ impl Announcements {
 
     /// Reads the announcements of the other cluster members from `snapshot`, and returns this process's own announcement. Pass `routes` as
     /// true if this process is a distributor. Only distributors need the announced number of ingesters per service.
-    pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> MemberStateSharedWithPeers {
+    pub(crate) fn exchange(&self, snapshot: &RingSnapshot, routes: bool, now_ns: i64) -> PublishedMemberState {
         let members = snapshot.members().iter().filter(|_| routes);
         let in_ring: BTreeSet<_> = members.flat_map(|seen| &seen.member.announcement.spreads).copied().collect();
         let spreads = self.spreads.lock().exchange(&in_ring, now_ns / SECOND_NS);
-        MemberStateSharedWithPeers { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
+        PublishedMemberState { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
     }
 
     /// Publishes this process's announcement whenever it changes. Runs for as long as the process is a member.
@@ -72,7 +72,7 @@ impl Announcements {
         routes: bool,
         clock: &SharedClock,
     ) {
-        let mut published = MemberStateSharedWithPeers::default();
+        let mut published = PublishedMemberState::default();
         loop {
             let snapshot = ring.snapshot();
             let own = self.exchange(&snapshot, routes, clock.unix_nanos());

@@ -121,7 +121,7 @@ impl Cluster {
 
     /// Wraps this process's ingester so that it admits pushes only while it is registered. Also makes it available to the other
     /// roles of this process.
-    pub fn wrap_ingester_with_admission(&self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
+    pub fn gate_pushes_on_membership(&self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
         let admission = self.admission.clone();
         let admitting: Arc<dyn IngesterApi> = if self.config.is_alone {
             Arc::new(AdmittingSingleIngester { inner: ingester, admission })
@@ -163,7 +163,7 @@ impl Cluster {
     }
 
     /// Returns when another process has registered with this process's id.
-    pub async fn wait_until_replaced_in_ring(&self) {
+    pub async fn wait_for_id_takeover(&self) {
         self.registration.superseded().await;
     }
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::flamelake::member::v1;
 use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryServiceClient;
 use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
-use flamelake_api::roles::inquiry::{BroadcastHandler, BroadcastTopic, Broadcaster};
+use flamelake_api::roles::inquiry::{BroadcastHandler, Broadcaster, ClusterBroadcastTopic};
 use flamelake_model::StatusError;
 use flamelake_ring::{ClusterMemberRecord, ClusterRole, MemberId, RingHandle};
 use flamelake_rpc::peer::{self, PeerChannels};
@@ -37,12 +37,12 @@ impl ClusterRequestBroadcaster {
     }
 
     /// Registers the component of this process that handles requests about `topic`.
-    pub fn register_topic_handler(&self, topic: BroadcastTopic, handler: &Arc<impl BroadcastHandler + 'static>) {
+    pub fn register_topic_handler(&self, topic: ClusterBroadcastTopic, handler: &Arc<impl BroadcastHandler + 'static>) {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(handler) as _);
     }
 
     /// Returns the gRPC service that receives broadcast requests from other members. It is served on the internal port.
-    pub fn into_broadcast_receiving_service(self: Arc<Self>) -> InquiryServiceServer<Self> {
+    pub fn into_grpc_service(self: Arc<Self>) -> InquiryServiceServer<Self> {
         InquiryServiceServer::from_arc(self)
     }
 
@@ -54,7 +54,7 @@ impl ClusterRequestBroadcaster {
     async fn call(
         &self,
         member: &ClusterMemberRecord,
-        topic: BroadcastTopic,
+        topic: ClusterBroadcastTopic,
         request: Vec<u8>,
     ) -> Result<Vec<u8>, StatusError> {
         let mut client =
@@ -70,13 +70,13 @@ impl ClusterRequestBroadcaster {
 impl Broadcaster for ClusterRequestBroadcaster {
     async fn ask_in_json(
         &self,
-        topic: BroadcastTopic,
+        topic: ClusterBroadcastTopic,
         request: Vec<u8>,
     ) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
         let role = match topic {
-            BroadcastTopic::Admin => None,
-            BroadcastTopic::Pushes => Some(ClusterRole::Distributor),
-            BroadcastTopic::StoredBytes => Some(ClusterRole::Compactor),
+            ClusterBroadcastTopic::Admin => None,
+            ClusterBroadcastTopic::Pushes => Some(ClusterRole::Distributor),
+            ClusterBroadcastTopic::StoredBytes => Some(ClusterRole::Compactor),
         };
         let snapshot = self.ring.snapshot();
         let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
@@ -97,7 +97,7 @@ impl Broadcaster for ClusterRequestBroadcaster {
 impl InquiryService for ClusterRequestBroadcaster {
     async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
         let peer::PeerRequest { message: v1::AskRequest { topic, json }, timeout } =
-            peer::accept_peer_request(request)?;
+            peer::unpack_peer_request(request)?;
         let answer = async {
             self.answer(topic, &json)
                 .await

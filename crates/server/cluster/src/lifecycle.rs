@@ -1,8 +1,8 @@
 //! The order in which a process starts and stops. The server and the simulation both follow it.
 //!
 //! Startup:
-//! 1. The ports open immediately and report the progress of the start ([`ProcessLifecycle::serve_port`]).
-//! 2. The process reads the ring and watches it for changes ([`ProcessLifecycle::supervise_ring`]).
+//! 1. The ports open immediately and report the progress of the start ([`ProcessLifecycle::spawn_server`]).
+//! 2. The process reads the ring and watches it for changes ([`ProcessLifecycle::supervise_membership`]).
 //! 3. The roles are built. An ingester replays its older logs and is supervised from then on ([`ProcessLifecycle::supervise_ingester`]).
 //! 4. The background tasks start ([`ProcessLifecycle::spawn_background_task`]).
 //! 5. The process joins the ring and starts accepting pushes ([`ProcessLifecycle::run`]).
@@ -10,7 +10,7 @@
 //! Shutdown, in which each step begins when the previous one has finished or timed out:
 //! 1. The process refuses new pushes, so distributors send them elsewhere. If it leaves permanently, it commits all rows and leaves the
 //!    ring.
-//! 2. Health watchers are notified that the process is stopping ([`ProcessLifecycle::add_shutdown_notification`]).
+//! 2. Health watchers are notified that the process is stopping ([`ProcessLifecycle::add_early_shutdown_hook`]).
 //! 3. The ports stop accepting connections and finish the requests in flight.
 //! 4. The write-ahead log is closed with an end marker. A single server first writes all rows into blocks and deletes its log.
 //! 5. The background tasks stop.
@@ -73,7 +73,7 @@ impl ProcessLifecycle {
 
     /// Starts a task that serves a port. At shutdown, the `CancellationToken` that is passed to `run_server` is cancelled. Requests in
     /// flight then have `drain_timeout` to finish.
-    pub fn serve_port<F: Future<Output = ()> + Send + 'static>(
+    pub fn spawn_server<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         task_name: &'static str,
         drain_timeout: Duration,
@@ -86,7 +86,7 @@ impl ProcessLifecycle {
 
     /// Stops the process if watching the cluster's member list fails, and revokes the process's etcd lease at shutdown. Call it as soon as
     /// the member list has been read.
-    pub fn supervise_ring(&mut self, cluster: &Arc<Cluster>) {
+    pub fn supervise_membership(&mut self, cluster: &Arc<Cluster>) {
         let member = Arc::clone(cluster);
         let ring = cluster.ring_handle();
         self.0.set_shutdown_stage_of_next_tasks(RING).add_shutdown_hook(
@@ -129,7 +129,7 @@ impl ProcessLifecycle {
     }
 
     /// Adds a notification that runs at shutdown, before the ports close.
-    pub fn add_shutdown_notification(&mut self, name: &'static str, hook: impl Future<Output = ()> + Send + 'static) {
+    pub fn add_early_shutdown_hook(&mut self, name: &'static str, hook: impl Future<Output = ()> + Send + 'static) {
         self.0.set_shutdown_stage_of_next_tasks(NOTIFY).add_shutdown_hook(name, MARGIN, hook);
     }
 
@@ -230,11 +230,11 @@ mod tests {
             }
         };
         let mut lifecycle = ProcessLifecycle::new(SystemClock::shared());
-        lifecycle.serve_port("port", Duration::ZERO, until_stopped("port"));
-        lifecycle.supervise_ring(&cluster);
+        lifecycle.spawn_server("port", Duration::ZERO, until_stopped("port"));
+        lifecycle.supervise_membership(&cluster);
         lifecycle.spawn_background_task("work", until_stopped("work"));
         let told = note.clone();
-        lifecycle.add_shutdown_notification("news", async move { told("news") });
+        lifecycle.add_early_shutdown_hook("news", async move { told("news") });
         let ready = note.clone();
         let shutdown = note.clone();
         lifecycle.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();

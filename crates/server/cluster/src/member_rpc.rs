@@ -38,7 +38,7 @@ pub fn member_list_grpc_service(ring: RingHandle, clock: SharedClock) -> MemberS
 #[tonic::async_trait]
 impl MemberService for MemberRpc {
     async fn note(&self, request: Request<v1::NoteRequest>) -> Result<Response<v1::NoteResponse>, Status> {
-        let request = peer::accept_peer_request(request)?.message;
+        let request = peer::unpack_peer_request(request)?.message;
         tokio::select! {
             biased;
             _ = self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= request.epoch) => {}
@@ -48,7 +48,7 @@ impl MemberService for MemberRpc {
     }
 
     async fn view(&self, request: Request<v1::ViewRequest>) -> Result<Response<v1::ViewResponse>, Status> {
-        peer::accept_peer_request(request)?;
+        peer::unpack_peer_request(request)?;
         let VersionedIngesterList { epoch, ingesters } = VersionedIngesterList::from_snapshot(&self.ring.snapshot());
         let ingester = |KnownIngester { name, address }| v1::Ingester { id: name, address };
         Ok(Response::new(v1::ViewResponse { epoch, ingesters: ingesters.into_iter().map(ingester).collect() }))

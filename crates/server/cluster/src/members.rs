@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
-    IngesterMembershipSnapshot, IngesterQueryApi, IngestersForPushes, IngestersForQueries, StoreGatewayApi,
-    StoreGatewayLocator,
+    IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes, IngesterMembershipSnapshot,
+    IngesterQueryApi, NamedMemberClient, PushRouter, QueryIngesterLocator, StoreGatewayApi, StoreGatewayLocator,
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_ring::PositionAmongCompactors;
@@ -43,7 +42,7 @@ const ETCD_WAIT: Duration = Duration::from_millis(300);
 pub(crate) fn takeover_candidates(snapshot: &ring::RingSnapshot, missing: &str) -> Vec<Arc<ring::ClusterMemberRecord>> {
     let mut members = snapshot
         .ingesters_for_ring_position(HashRingPosition::for_log_recovery_of_member(missing), snapshot.members().len());
-    members.retain(|member| member.is_log_recoverable_by_others() && member.id.as_str() != missing);
+    members.retain(|member| member.has_shared_wal() && member.id.as_str() != missing);
     members
 }
 
@@ -116,7 +115,7 @@ impl RingMembers {
     /// The highest format version of catalogs and blocks that all members of the cluster can read. It is `None` while this process's member
     /// list may be incomplete.
     pub fn common_storage_format_version(&self) -> Option<u32> {
-        self.ring.snapshot_if_no_member_is_missing().map(|snapshot| snapshot.common_storage_format_version())
+        self.ring.up_to_date_snapshot().map(|snapshot| snapshot.common_storage_format_version())
     }
 
     /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
@@ -182,39 +181,39 @@ impl RingMembers {
         name: &str,
         address: &str,
         narrow: fn(Arc<dyn IngesterApi>) -> Arc<T>,
-    ) -> ClusterMemberHandle<T> {
+    ) -> NamedMemberClient<T> {
         let api = match self.ingester.get() {
             Some(own) if name == self.own.as_str() => Arc::clone(own),
             _ => self.remote.ingester(name, address),
         };
-        ClusterMemberHandle { name: name.to_owned(), api: narrow(api) }
+        NamedMemberClient { name: name.to_owned(), api: narrow(api) }
     }
 
-    fn gateway(&self, member: &ring::ClusterMemberRecord) -> ClusterMemberHandle<dyn StoreGatewayApi> {
+    fn gateway(&self, member: &ring::ClusterMemberRecord) -> NamedMemberClient<dyn StoreGatewayApi> {
         let api: Arc<dyn StoreGatewayApi> = match self.gateway.get() {
             Some(own) if member.id == self.own => Arc::clone(own),
             _ => self.remote.gateway(member),
         };
-        ClusterMemberHandle { name: member.id.to_string(), api }
+        NamedMemberClient { name: member.id.to_string(), api }
     }
 }
 
 #[async_trait]
-impl IngestersForPushes for RingMembers {
+impl PushRouter for RingMembers {
     fn for_service(
         &self,
         tenant: &TenantId,
         service_name: &str,
         tenant_shards: usize,
         count: usize,
-    ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>> {
+    ) -> Vec<NamedMemberClient<dyn IngesterAppendApi>> {
         let members = self.ring.snapshot().ingesters_for_service(tenant, service_name, tenant_shards, count);
         members.iter().map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _)).collect()
     }
 
     fn agree_on_shards(&self, tenant: &TenantId, service: Option<&str>, needed: usize, time_ns: i64) -> usize {
         let key = service.map_or_else(
-            || HashRingPosition::for_first_ingester_of_tenant(tenant),
+            || HashRingPosition::for_ingester_placement(tenant),
             |service| HashRingPosition::for_service(tenant, service),
         );
         self.announcements.shards(key, u32::try_from(needed).unwrap_or(u32::MAX), time_ns, self.clock.unix_nanos())
@@ -244,13 +243,13 @@ impl IngesterDiscoveryForDeletes for RingMembers {
         }
     }
 
-    fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>> {
+    fn all_ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterAdminApi>> {
         self.view().ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect()
     }
 }
 
 #[async_trait]
-impl IngestersForQueries for RingMembers {
+impl QueryIngesterLocator for RingMembers {
     fn all(&self) -> IngesterMembershipSnapshot {
         let VersionedIngesterList { epoch, ingesters } = self.view();
         let members =
@@ -258,8 +257,7 @@ impl IngestersForQueries for RingMembers {
         // Some ingesters register in a tenant's catalog before they accept the tenant's rows. The field `marking` lists these ingesters,
         // and a query skips those that are not registered for its tenant. Skipping is safe only if this process's member list is complete.
         // Otherwise leave `marking` empty, so that all ingesters are queried and can report a newer list.
-        let complete =
-            self.ring.snapshot_if_no_member_is_missing().filter(|snapshot| snapshot.member_list_version() == epoch);
+        let complete = self.ring.up_to_date_snapshot().filter(|snapshot| snapshot.member_list_version() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);
         IngesterMembershipSnapshot { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
     }
@@ -286,7 +284,7 @@ impl IngestersForQueries for RingMembers {
         self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() > epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
         let members = takeover_candidates(&self.ring.snapshot(), missing);
         members
             .iter()
@@ -307,14 +305,13 @@ impl IngestersForQueries for RingMembers {
 
     fn is_recoverable(&self, name: &str) -> bool {
         let snapshot = self.ring.snapshot();
-        MemberId::parse(name)
-            .is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.is_log_recoverable_by_others()))
+        MemberId::parse(name).is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.has_shared_wal()))
     }
 }
 
 #[async_trait]
 impl StoreGatewayLocator for RingMembers {
-    fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
+    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
         let mut members = self.ring.snapshot().store_gateways_for_block(block, CANDIDATES);
         // Skip the store-gateways that cannot read the newest storage format. The member list may still show them as usable, if this

@@ -41,7 +41,7 @@ impl Recoverer {
             self.clock.sleep(TICK).await;
             self.members.close_old_connections();
             for member in self.ring.members_due_for_recovery_or_removal() {
-                if member.is_log_recoverable_by_others() && self.is_chosen_to_recover(member.id.as_str()) {
+                if member.has_shared_wal() && self.is_chosen_to_recover(member.id.as_str()) {
                     self.recover(&member).await;
                 }
             }
@@ -78,7 +78,7 @@ impl Recoverer {
 
     /// Recovers logs whose owners are not members, for example because etcd was wiped while they were down.
     async fn recover_orphans(&self, orphans: &mut Orphans) {
-        let found = match self.ingester.list_ingesters_with_logs().await {
+        let found = match self.ingester.ingester_ids_with_wal().await {
             Ok(found) => found,
             Err(error) => {
                 warn!(

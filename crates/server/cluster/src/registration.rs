@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_ingester::RingRegistrar;
 use flamelake_ring::{
-    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, MemberStateSharedWithPeers, Membership,
+    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, Membership, PublishedMemberState,
     RingError, RingHandle,
 };
 use flamelake_runtime::clock::SharedClock;
@@ -79,7 +79,7 @@ impl Registration {
         }
     }
 
-    pub(crate) async fn publish(&self, announcement: &MemberStateSharedWithPeers) -> Result<(), RingError> {
+    pub(crate) async fn publish(&self, announcement: &PublishedMemberState) -> Result<(), RingError> {
         match self.membership.lock().await.as_ref() {
             Some(membership) => membership.publish_member_state(announcement).await,
             None => Ok(()),

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use flamelake_distributor::decode_profile_file;
 use flamelake_formats::{
-    AppName, DecodeLimits, IngestQueryParams, ProfileFileFormat, PushSeries, detect_unsupported_compressed_profile,
+    AppName, DecodeLimits, IncomingSeries, IngestQueryParams, ProfileFileFormat, detect_unsupported_compressed_profile,
     is_compressed,
 };
 use flamelake_rpc::{RequestMemoryAccount, gunzip};
@@ -84,7 +84,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, S
         // The profile exceeds the usual size, so charge the worst-case memory and decode the file again.
         _ => take_the_rest().and_then(|()| read(LIMITS.bytes_max).map_err(|refused| refused.to_string()))?,
     };
-    let series_pprofs = |series: PushSeries| {
+    let series_pprofs = |series: IncomingSeries| {
         let name = series.label("__name__").to_owned();
         let is_estimated = series.label(flamelake_model::label_name::LABEL_MARKING_ESTIMATED_STACKS) == "true";
         series.profiles.into_iter().map(move |one| UploadedPprofProfile {

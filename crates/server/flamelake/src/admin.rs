@@ -12,7 +12,7 @@ use flamelake_api::roles::IngesterApi;
 use flamelake_api::status::v1 as status;
 use flamelake_auth::VisibleTenants;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_rpc::{HttpError, MethodIdempotence, PortRoutes, RpcRouter};
+use flamelake_rpc::{HttpError, MethodIdempotence, RouterBuilder, RpcRouter};
 use flamelake_runtime::Readiness;
 use flamelake_telemetry::{BuildInfo, Exemplars, OPEN_METRICS_CONTENT_TYPE};
 use prometheus::Registry;
@@ -43,7 +43,7 @@ pub(crate) struct ConfigTexts {
 
 /// Returns the routes and RPC methods that only operators may call. [`rpc`] and [`routes`] return those that all clients may call.
 pub(crate) fn contribution(admin: StatusState) -> Contribution {
-    let operators = PortRoutes::new().with_rpc_methods(config_rpc(&admin.config));
+    let operators = RouterBuilder::new().with_rpc_methods(config_rpc(&admin.config));
     let operators = operators.with_http_routes(operator_routes(admin.clone())).with_http_routes(config_routes(admin));
     Contribution { operators, ..Contribution::default() }
 }

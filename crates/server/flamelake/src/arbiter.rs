@@ -11,7 +11,7 @@ use flamelake_object_storage::PutCleanupReport;
 use flamelake_object_storage::{
     BUCKET_VERSIONING_WARNING, Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError,
 };
-use flamelake_ring::EtcdFirstWriterWinsRegistry;
+use flamelake_ring::EtcdNameClaims;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 use prometheus::Registry;
@@ -35,7 +35,7 @@ pub(crate) fn open_bucket(
     if settings.journal.arbiter.is_empty() {
         return Ok(bucket);
     }
-    let names = EtcdFirstWriterWinsRegistry::new(&settings.ring, Arc::clone(clock))?;
+    let names = EtcdNameClaims::new(&settings.ring, Arc::clone(clock))?;
     Ok(bucket.with_put_if_absent_arbiter(Arc::new(EtcdArbiter(names))))
 }
 
@@ -145,12 +145,12 @@ pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
 }
 
 #[derive(Debug)]
-struct EtcdArbiter(EtcdFirstWriterWinsRegistry);
+struct EtcdArbiter(EtcdNameClaims);
 
 #[async_trait]
 impl ConcurrentWriteArbiter for EtcdArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError> {
-        Ok(self.0.claim_name_and_return_winner(name, holder).await?)
+        Ok(self.0.claim_or_get_owner(name, holder).await?)
     }
 
     async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError> {

@@ -16,7 +16,7 @@ use flamelake_config::{
 };
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
-use flamelake_ring::{ClusterRole, EtcdFirstWriterWinsRegistry};
+use flamelake_ring::{ClusterRole, EtcdNameClaims};
 use flamelake_rpc::tls::ListenerTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;
@@ -116,7 +116,7 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
 fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     let clock = SystemClock::shared();
     if settings.has_peers() {
-        EtcdFirstWriterWinsRegistry::new(&settings.ring, Arc::clone(&clock))?;
+        EtcdNameClaims::new(&settings.ring, Arc::clone(&clock))?;
     }
     // Check the clients for source code, findings and recording rules only in a querier. The Helm chart gives all roles the same
     // configuration file, but gives these clients' secrets only to queriers.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::Router;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_cluster::ProcessLifecycle;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 use tokio_util::sync::CancellationToken;
 
 /// A callback that starts background tasks of the process by registering them with its `ProcessLifecycle`.
@@ -16,18 +16,18 @@ pub(crate) type Task = Box<dyn FnOnce(&mut ProcessLifecycle) + Send>;
 #[derive(Default)]
 pub(crate) struct Contribution {
     /// Routes for users, on the public port.
-    pub(crate) public: PortRoutes,
+    pub(crate) public: RouterBuilder,
     /// The routes of the query API alone, without the other public routes. The MCP tools at `/mcp` call them.
-    pub(crate) queries: Option<PortRoutes>,
+    pub(crate) queries: Option<RouterBuilder>,
     /// The routes that report refused pushes, which the tools of `/mcp` also call.
     pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
-    pub(crate) operators: PortRoutes,
+    pub(crate) operators: RouterBuilder,
     /// The routes of the delete API and the admin API. They are served on the admin port, or on the public port if there is no admin port.
     /// If the server requires tokens, the public port always serves them too.
     pub(crate) guarded: Router,
     /// Services for other members of the cluster, on the internal port.
-    pub(crate) members: PortRoutes,
+    pub(crate) members: RouterBuilder,
     /// The usage counters of the roles, from which each tenant's usage is computed.
     pub(crate) meters: Vec<Arc<UsageMeter>>,
     pub(crate) tasks: Vec<Task>,

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_auth::{AccessGuard, OperatorAccessPolicy, SignOn};
-use flamelake_rpc::PortRoutes;
+use flamelake_auth::{AccessGuard, OperatorAccessPolicy, SingleSignOnService};
+use flamelake_rpc::RouterBuilder;
 
 use crate::access::access;
 use crate::contribution::Contribution;
@@ -23,17 +23,17 @@ pub(crate) fn open(
     if let Some(tokens) = &tokens {
         reloader.watch_tokens(tokens);
     }
-    let sign_on = SignOn::new(&settings.sign_on, tokens.as_ref(), clock)?;
+    let sign_on = SingleSignOnService::new_if_enabled(&settings.sign_on, tokens.as_ref(), clock)?;
     let operators =
         if settings.auth_open_admin { OperatorAccessPolicy::Everybody } else { OperatorAccessPolicy::Local };
     let guard = match tokens {
         Some(tokens) => AccessGuard::new(tokens, access, registry),
-        None => AccessGuard::without_tokens(operators, access, registry),
+        None => AccessGuard::without_authentication(operators, access, registry),
     };
     let guard = guard
         .with_tenant_and_token_directory(Arc::clone(&system.directory) as _)
-        .with_sign_on(sign_on.as_ref().map(SignOn::session_cipher));
-    let public =
-        sign_on.map_or_else(PortRoutes::new, |sign_on| PortRoutes::new().with_http_routes(sign_on::routes(sign_on)));
+        .with_session_cipher(sign_on.as_ref().map(SingleSignOnService::session_cipher));
+    let public = sign_on
+        .map_or_else(RouterBuilder::new, |sign_on| RouterBuilder::new().with_http_routes(sign_on::routes(sign_on)));
     Ok((guard, Contribution { public, ..Contribution::default() }))
 }

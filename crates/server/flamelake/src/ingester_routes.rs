@@ -12,7 +12,7 @@ use axum::{Json, Router};
 use flamelake_cluster::Cluster;
 use flamelake_ingester::Ingester;
 use flamelake_model::StatusError;
-use flamelake_rpc::{HttpError, PortRoutes};
+use flamelake_rpc::{HttpError, RouterBuilder};
 use flamelake_runtime::Readiness;
 use flamelake_wire::cluster::{DownscaleStatus, ShutdownStatus};
 use tracing::info;
@@ -45,7 +45,7 @@ impl IngesterControl {
 
 /// Returns the `/ingester/…` routes, with which operators shut down the ingester or make it read-only.
 pub(crate) fn contribution(control: IngesterControl) -> Contribution {
-    Contribution { operators: PortRoutes::new().with_http_routes(routes(control)), ..Contribution::default() }
+    Contribution { operators: RouterBuilder::new().with_http_routes(routes(control)), ..Contribution::default() }
 }
 
 fn routes(control: IngesterControl) -> Router {

@@ -12,7 +12,7 @@ use flamelake_catalog::{CatalogState, CatalogStore, CatalogVerification};
 use flamelake_cli::terminal::print_to_stdout;
 use flamelake_cli::{ErrorWithExitCode, show_time};
 use flamelake_journal::{
-    JournalConfig, LogStore, StoredLogReader, WriteAheadLogSegment, open_log_store, open_replayable_logs,
+    JournalConfig, LogStore, ReplayableLogHandle, WriteAheadLogSegment, open_log_store, open_replayable_logs,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StoreFeatureCheck};
@@ -360,7 +360,7 @@ impl Offline {
     /// Formats one line for each tenant in a segment.
     async fn lines(
         &self,
-        epoch: &StoredLogReader,
+        epoch: &ReplayableLogHandle,
         segment: &WriteAheadLogSegment,
         covered: &mut Watermarks,
     ) -> anyhow::Result<String> {
@@ -401,8 +401,8 @@ impl Offline {
 /// The last segment whose rows are stored in blocks, by tenant and write-ahead log.
 type Watermarks = BTreeMap<(TenantId, String), u64>;
 
-async fn bytes_of(epoch: &StoredLogReader) -> String {
-    epoch.stored_bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
+async fn bytes_of(epoch: &ReplayableLogHandle) -> String {
+    epoch.size_bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())
 }
 
 fn format_time(ns: i64) -> String {

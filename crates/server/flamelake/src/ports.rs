@@ -12,7 +12,7 @@ use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::{
-    AllowedHosts, PathPrefix, PortRoutes, RpcRouter, Server, ServerConfig, ServerMetrics, ServiceHealth,
+    AllowedHosts, PathPrefix, RouterBuilder, RpcRouter, Server, ServerConfig, ServerMetrics, ServiceHealth,
 };
 use flamelake_runtime::clock::SharedClock;
 
@@ -111,9 +111,9 @@ impl Ports {
     ) -> anyhow::Result<()> {
         let hosts = AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
         let build =
-            |app: PortRoutes| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
+            |app: RouterBuilder| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
         let for_clients = || {
-            let app = PortRoutes::new()
+            let app = RouterBuilder::new()
                 .with_rpc_methods(admin::rpc())
                 .with_http_routes(admin::routes(admin.clone()))
                 .with_http_routes(flamelake_web::static_asset_routes());
@@ -139,7 +139,7 @@ impl Ports {
             None => public,
         };
         let (public, operators) = if settings.admin_listen_port == 0 {
-            (public.merge(operators).with_http_routes(guarded), PortRoutes::new())
+            (public.merge(operators).with_http_routes(guarded), RouterBuilder::new())
         } else {
             // If tokens are required, also serve the delete API and the admin API on the public port, where the token's rights protect
             // them.
@@ -196,12 +196,12 @@ async fn bind(host: &str, port: u16, config: ServerConfig, metrics: &ServerMetri
 }
 
 fn run(lifecycle: &mut ProcessLifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
-    lifecycle.serve_port(name, config.drain_timeout, |stop| port.run(app, stop));
+    lifecycle.spawn_server(name, config.drain_timeout, |stop| port.run(app, stop));
 }
 
 /// Declares the methods of the public API, so that those without a handler respond with `unimplemented`. The service for recording rules is
 /// left out, because it does not exist at all while they are disabled.
 fn known_methods() -> RpcRouter {
     let known = METHODS.iter().filter(|method| !method.path.contains("RecordingRules"));
-    RpcRouter::new().declare_known_methods(known.map(|method| (method.path, method.no_side_effects)))
+    RpcRouter::new().with_unimplemented_fallbacks(known.map(|method| (method.path, method.no_side_effects)))
 }

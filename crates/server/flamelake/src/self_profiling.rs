@@ -12,7 +12,7 @@ mod routes;
 
 use std::sync::Arc;
 
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 
 use crate::contribution::Contribution;
 use crate::process::Process;
@@ -24,7 +24,7 @@ use routes::routes;
 pub(crate) fn contribution(process: &Process, instance: String) -> anyhow::Result<Contribution> {
     let Process { settings, clock, registry, .. } = process;
     let profiler = Arc::new(CpuProfiler::new(Arc::clone(clock)));
-    let operators = PortRoutes::new().with_http_routes(routes(Arc::clone(&profiler), Arc::clone(clock)));
+    let operators = RouterBuilder::new().with_http_routes(routes(Arc::clone(&profiler), Arc::clone(clock)));
     let contribution = Contribution { operators, ..Contribution::default() };
     let origin = ProcessLabels { role: settings.target.to_string(), instance };
     Ok(match Pusher::new(&settings.self_profiling, origin, profiler, Arc::clone(clock), registry)? {

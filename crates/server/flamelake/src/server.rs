@@ -75,7 +75,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
 
     // 2. Read the ring.
     let cluster = Arc::new(lifecycle.run_startup_step(membership::open(&process)).await??);
-    lifecycle.supervise_ring(&cluster);
+    lifecycle.supervise_membership(&cluster);
     state.readiness.set_condition(RING, true);
 
     // 3. Build the roles. An ingester replays its older logs now.
@@ -111,7 +111,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
         stopped = lifecycle.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start replays the write-ahead log"),
     }
-    if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
+    if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.is_wal_deleted())) {
         ownership.release_disks().await;
     }
     info!("stopped");
@@ -193,7 +193,7 @@ impl State {
     /// Reports the process as not ready when it stops, even if it stops because one of its parts failed.
     fn report_shutdown(&self, lifecycle: &mut ProcessLifecycle) {
         let state = Self { readiness: Arc::clone(&self.readiness), health: self.health.clone() };
-        lifecycle.add_shutdown_notification("readiness", async move {
+        lifecycle.add_early_shutdown_hook("readiness", async move {
             state.set_ready(false);
             state.health.end_watch_streams();
         });
@@ -211,7 +211,7 @@ fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Conf
 async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
         signal = wait_for_sigterm_or_sigint() => signal.unwrap_or("signals cannot be received"),
-        () = cluster.wait_until_replaced_in_ring() => "another process uses the same ring.instance-id",
+        () = cluster.wait_for_id_takeover() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
 }

@@ -6,11 +6,11 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use flamelake_auth::{CallbackParams, LoginParams, SignOn};
+use flamelake_auth::{CallbackParams, LoginParams, SingleSignOnService};
 use flamelake_rpc::HttpError;
 use flamelake_wire::admin::CreateSessionRequest;
 
-pub(crate) fn routes(sign_on: SignOn) -> Router {
+pub(crate) fn routes(sign_on: SingleSignOnService) -> Router {
     Router::new()
         .route("/auth/login", get(login))
         .route("/auth/callback", get(callback))
@@ -20,7 +20,7 @@ pub(crate) fn routes(sign_on: SignOn) -> Router {
 }
 
 async fn login(
-    State(sign_on): State<SignOn>,
+    State(sign_on): State<SingleSignOnService>,
     Query(params): Query<LoginParams>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
@@ -28,7 +28,7 @@ async fn login(
 }
 
 async fn callback(
-    State(sign_on): State<SignOn>,
+    State(sign_on): State<SingleSignOnService>,
     Query(params): Query<CallbackParams>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
@@ -36,12 +36,12 @@ async fn callback(
 }
 
 async fn token(
-    State(sign_on): State<SignOn>,
+    State(sign_on): State<SingleSignOnService>,
     Json(request): Json<CreateSessionRequest>,
 ) -> Result<Response, HttpError> {
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(sign_on.redeem_login_code(&request)?)).into_response())
 }
 
-async fn logout(State(sign_on): State<SignOn>) -> Response {
+async fn logout(State(sign_on): State<SingleSignOnService>) -> Response {
     sign_on.logout().map(Body::from)
 }

@@ -28,7 +28,8 @@ pub(crate) struct Sql {
 impl Sql {
     /// Separates the server's flags from those of the command. Returns `None` if the user asked for help.
     pub(crate) fn parse(arguments: &[String]) -> anyhow::Result<Option<Self>> {
-        Ok(SqlCommandArguments::parse(arguments, &ServerSettings::keys())?.map(|arguments| Self { arguments }))
+        Ok(SqlCommandArguments::parse_unless_help(arguments, &ServerSettings::keys())?
+            .map(|arguments| Self { arguments }))
     }
 
     /// Parses the flags that `flamelake sql` shares with the server, such as `--storage.*`. They say where the blocks are stored.

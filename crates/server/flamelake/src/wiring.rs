@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi,
-    IngestersForQueries, SoleIngester, StoreGatewayApi,
+    IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi, NamedMemberClient,
+    QueryIngesterLocator, StandaloneIngester, StoreGatewayApi,
 };
 use flamelake_auth::TokensFile;
 use flamelake_cluster::{Cluster, ClusterRequestBroadcaster, member_list_grpc_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
@@ -113,11 +113,11 @@ struct LocalRoles {
 
 impl LocalRoles {
     /// Returns the ingesters to which queries are sent. Outside a cluster, that is only the ingester of this process.
-    fn query_targets(&self, cluster: &Cluster) -> Arc<dyn IngestersForQueries> {
+    fn query_targets(&self, cluster: &Cluster) -> Arc<dyn QueryIngesterLocator> {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterQueryApi> = Arc::clone(ingester) as _;
-                Arc::new(SoleIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
+                Arc::new(StandaloneIngester(NamedMemberClient { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -129,7 +129,7 @@ impl LocalRoles {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterAdminApi> = Arc::clone(ingester) as _;
-                Arc::new(SoleIngester(ClusterMemberHandle { name: cluster.local_member_id().to_string(), api }))
+                Arc::new(StandaloneIngester(NamedMemberClient { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -140,8 +140,8 @@ impl LocalRoles {
 fn membership(deps: &Deps<'_>) -> Contribution {
     let ring = deps.cluster.ring_handle();
     Contribution {
-        operators: PortRoutes::new().with_http_routes(flamelake_ring::ring_admin_routes(ring.clone())),
-        members: PortRoutes::new().with_grpc_service(member_list_grpc_service(ring, Arc::clone(deps.clock))),
+        operators: RouterBuilder::new().with_http_routes(flamelake_ring::ring_admin_routes(ring.clone())),
+        members: RouterBuilder::new().with_grpc_service(member_list_grpc_service(ring, Arc::clone(deps.clock))),
         ..Contribution::default()
     }
 }

@@ -51,7 +51,7 @@ impl TenantsAndTokensSnapshot {
     }
 
     /// Whether the tenant's data was erased after `earlier_settings` was read.
-    pub fn was_tenant_erased_after_reading(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
+    pub fn was_tenant_erased_since(&self, tenant: &TenantId, earlier_settings: &TenantSettings) -> bool {
         let now = self.tenant_settings(tenant);
         now.has_erasure_begun()
             || now.earlier_tenants_with_same_name() != earlier_settings.earlier_tenants_with_same_name()
@@ -74,7 +74,7 @@ impl TenantsAndTokensSnapshot {
     }
 
     /// Whether `object_key` names a stored change to the tenants and tokens that is newer than this copy.
-    pub fn predates_stored_change(&self, object_key: &str) -> bool {
+    pub fn is_older_than_change(&self, object_key: &str) -> bool {
         changes::version_of(object_key).is_some_and(|version| version > self.version)
     }
 
@@ -87,7 +87,7 @@ impl TenantsAndTokensSnapshot {
     /// Whether `later` is the same copy of the tenants and tokens, or was derived from this one by further changes. `later` must have been
     /// read from `bucket`.
     #[boxed]
-    pub async fn is_same_or_predecessor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
+    pub async fn is_ancestor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
         if self.version == 0 || later.version < self.version {
             return Ok(self.version == 0);
         }

@@ -10,7 +10,7 @@ use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, TenancyMode};
 use flamelake_wire::admin::{
-    AccessTokenDetails, AdminChange, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
+    AccessTokenDetails, AdminAuditEntry, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
     PutTenantOrTokenParameters, RefusedApiClientList, RevokeTokenParameters, TenantDetails, TenantList, TenantState,
     TokenList, UsageReport,
 };
@@ -226,7 +226,7 @@ async fn list_changes(State(admin): Service, Query(params): Query<AdminQueryPara
             Err(error) if error.code == ErrorCode::DataLoss => (None, None, error.message),
             Err(error) => return Err(error.into()),
         };
-        listed.push(AdminChange { version, at_ms, by, action });
+        listed.push(AdminAuditEntry { version, at_ms, by, action });
     }
     Ok(Json(AdminChangeList { changes: listed }))
 }

@@ -31,8 +31,8 @@ mod restore;
 
 pub use copy::TenantsAndTokensSnapshot;
 pub use directory::TenantDirectory;
-pub use records::RestoreOrigin;
-pub use restore::{PrepareTargetTenantRequest, TenantsInRestoreTarget};
+pub use records::RestoreRecord;
+pub use restore::{TenantRestoreRequest, TenantsInRestoreTarget};
 pub use rewind::RollbackOutcome;
 pub use rewind::TenantsAndTokensRollback;
 pub use service::{AdminService, AdminServiceDeps};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use flamelake_api::roles::inquiry::MemberResponse;
 use flamelake_api::roles::inquiry::{
-    BroadcastHandler, BroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
+    BroadcastHandler, ClusterBroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
 };
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -81,7 +81,7 @@ impl AdminService {
     pub(crate) async fn query_members<A: DeserializeOwned>(&self, request: MemberRequest) -> Vec<A> {
         self.deps
             .members
-            .broadcast(BroadcastTopic::Admin, &request)
+            .broadcast(ClusterBroadcastTopic::Admin, &request)
             .await
             .into_iter()
             .filter_map(|answer| answer.result.ok())
@@ -92,7 +92,7 @@ impl AdminService {
     pub(crate) async fn require_of_members(&self, request: MemberRequest) -> Result<(), StatusError> {
         self.deps
             .members
-            .broadcast(BroadcastTopic::Admin, &request)
+            .broadcast(ClusterBroadcastTopic::Admin, &request)
             .await
             .into_iter()
             .try_for_each(|answer| answer.result)
@@ -144,8 +144,11 @@ impl AdminService {
     ) -> Result<(), StatusError> {
         // Refuse the change while a member runs a release without the admin API. That member would apply the default retention, and accept
         // requests of suspended tenants.
-        let answers =
-            self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await;
+        let answers = self
+            .deps
+            .members
+            .broadcast::<ClusterMemberHealth>(ClusterBroadcastTopic::Admin, &MemberRequest::Health)
+            .await;
         if let Some(MemberResponse { member, .. }) = answers
             .iter()
             .find(|answer| answer.result.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
@@ -192,8 +195,11 @@ impl AdminService {
     /// Returns the size of each tenant's blocks, as far as compactors know it. With `only_limited`, tenants without a size limit are left
     /// out.
     pub(crate) async fn read_stored_bytes(&self, only_limited: bool) -> BTreeMap<String, u64> {
-        let answers =
-            self.deps.members.broadcast::<BTreeMap<String, u64>>(BroadcastTopic::StoredBytes, &only_limited).await;
+        let answers = self
+            .deps
+            .members
+            .broadcast::<BTreeMap<String, u64>>(ClusterBroadcastTopic::StoredBytes, &only_limited)
+            .await;
         answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default()).collect()
     }
 
@@ -210,8 +216,11 @@ impl AdminService {
     /// Adds each member's self-reported health to the ring's report.
     pub(crate) async fn describe_members(&self, mut ring: RingReport) -> RingReport {
         let version = self.deps.directory.version();
-        let answers =
-            self.deps.members.broadcast::<ClusterMemberHealth>(BroadcastTopic::Admin, &MemberRequest::Health).await;
+        let answers = self
+            .deps
+            .members
+            .broadcast::<ClusterMemberHealth>(ClusterBroadcastTopic::Admin, &MemberRequest::Health)
+            .await;
         let mut answers = BTreeMap::from_iter(answers.into_iter().map(|answer| (answer.member, answer.result)));
         let unwell = |problem: String| ClusterMemberHealth {
             problem,

@@ -23,12 +23,12 @@ pub(crate) struct TenantRecord {
     /// The tenants whose profiles were restored into this tenant, directly or indirectly. A key such as `acme@1` is a tenant's name and the
     /// number of earlier tenants with that name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) origins: BTreeMap<String, RestoreOrigin>,
+    pub(crate) origins: BTreeMap<String, RestoreRecord>,
 }
 
 /// Records that a tenant has received profiles from the backup of another tenant, or of an earlier tenant with the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RestoreOrigin {
+pub struct RestoreRecord {
     /// Whether the restore has finished and verified that all these profiles are present.
     pub is_complete: bool,
     /// The ids of the delete requests that the tenant had before the restore. They do not apply to the restored profiles.

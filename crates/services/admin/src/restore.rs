@@ -16,7 +16,7 @@ use flamelake_wire::admin::TenantState;
 
 use crate::copy::RESTORE_AUTHOR;
 use crate::directory::{ALL_TENANTS, State, TenantDirectory};
-use crate::records::{Records, RestoreOrigin, TenantRecord};
+use crate::records::{Records, RestoreRecord, TenantRecord};
 use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
 use crate::usage::RestoredProfilesRecorder;
@@ -35,7 +35,7 @@ pub struct TenantsInRestoreTarget {
 
 /// A request to prepare a tenant for receiving the profiles of a backup snapshot.
 #[derive(Debug)]
-pub struct PrepareTargetTenantRequest<'a> {
+pub struct TenantRestoreRequest<'a> {
     /// The tenant that receives the profiles.
     pub target: &'a TenantId,
     /// The settings that the target tenant had when the restore was planned. The request fails if the tenant was suspended, resumed or
@@ -80,7 +80,7 @@ impl TenantsInRestoreTarget {
     #[boxed]
     pub async fn prepare_target_tenant(
         &self,
-        request: &PrepareTargetTenantRequest<'_>,
+        request: &TenantRestoreRequest<'_>,
     ) -> Result<TenantSettings, StatusError> {
         let target = request.target;
         if target.as_str() == ALL_TENANTS {
@@ -132,7 +132,7 @@ impl TenantsInRestoreTarget {
 
     /// Returns a [`RestoredProfilesRecorder`] for `target_tenant`. It records which profiles were restored, so that they are not billed
     /// as newly pushed profiles.
-    pub fn billing_exemption_recorder(
+    pub fn restored_profiles_recorder(
         &self,
         target_tenant: TenantLife,
         catalog: Arc<CatalogStore>,
@@ -141,7 +141,7 @@ impl TenantsInRestoreTarget {
     }
 }
 
-impl PrepareTargetTenantRequest<'_> {
+impl TenantRestoreRequest<'_> {
     /// Returns the new record of the tenant that receives the restored profiles. `known` is its current record, if it has one.
     fn apply(&self, known: Option<&TenantRecord>) -> Result<TenantRecord, StatusError> {
         let mut record = known.cloned().unwrap_or_default();
@@ -165,7 +165,7 @@ impl PrepareTargetTenantRequest<'_> {
             record.limits = source.limits.clone().into_iter().chain(record.limits).collect();
         }
         let mut origins = source.origins.clone();
-        origins.insert(self.source.to_string(), RestoreOrigin::default());
+        origins.insert(self.source.to_string(), RestoreRecord::default());
         for (life, mut origin) in origins {
             origin.earlier_deletes.extend(&self.earlier_deletes);
             record.origins.entry(life).or_insert(origin);

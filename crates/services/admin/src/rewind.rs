@@ -155,7 +155,7 @@ impl TenantsAndTokensRollback<'_> {
     fn check_tenants_of(self, label: &str, token: &TokenRecord) -> Result<(), StatusError> {
         let stays = |tenant: TenantId| {
             self.undone_tenants.contains(&tenant)
-                || !self.now.was_tenant_erased_after_reading(&tenant, &self.then.tenant_settings(&tenant))
+                || !self.now.was_tenant_erased_since(&tenant, &self.then.tenant_settings(&tenant))
         };
         if token.tenants.iter().all(|name| TenantId::parse(name).is_ok_and(stays)) {
             return Ok(());

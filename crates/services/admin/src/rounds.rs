@@ -171,7 +171,7 @@ impl AdminService {
         // upgrading the catalog.
         self.record_outcome(
             "directory",
-            self.deps.catalog.lock_out_retention_unaware_releases(tenant).await.map_err(to_status),
+            self.deps.catalog.upgrade_format_for_custom_retention(tenant).await.map_err(to_status),
         );
         self.count_days(tenant, meters, end_day).await
     }

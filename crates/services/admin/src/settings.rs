@@ -7,7 +7,7 @@ use flamelake_model::TenantLife;
 use flamelake_wire::admin::TenantState;
 use serde::{Deserialize, Serialize};
 
-use crate::records::{RestoreOrigin, TenantRecord};
+use crate::records::{RestoreRecord, TenantRecord};
 
 /// A tenant's stored record: its state, title and limits, and the sources of restored profiles. It also has the number of earlier tenants
 /// with the same name.
@@ -54,12 +54,12 @@ impl TenantSettings {
     }
 
     /// Returns the record of a restore from `source_tenant` into this tenant, or `None` if there was no such restore.
-    pub fn find_restore_origin(&self, source_tenant: &TenantLife) -> Option<&RestoreOrigin> {
+    pub fn find_restore_origin(&self, source_tenant: &TenantLife) -> Option<&RestoreRecord> {
         self.0.origins.get(&source_tenant.to_string())
     }
 
     /// Lists the tenants whose profiles were restored into this tenant.
-    pub fn list_restores_by_source_tenant(&self) -> impl Iterator<Item = (TenantLife, &RestoreOrigin)> {
+    pub fn list_restores_by_source_tenant(&self) -> impl Iterator<Item = (TenantLife, &RestoreRecord)> {
         self.0.origins.iter().filter_map(|(life, origin)| Some((TenantLife::parse(life)?, origin)))
     }
 

@@ -127,7 +127,7 @@ impl AdminService {
     }
 
     pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<TenantLimitWithOrigin> {
-        let limits = self.deps.directory.limits.list_names_values_and_sources(tenant).into_iter();
+        let limits = self.deps.directory.limits.effective_limits(tenant).into_iter();
         limits
             .map(|limit| TenantLimitWithOrigin {
                 name: limit.name.to_owned(),
@@ -185,14 +185,14 @@ impl AdminService {
                 self.deps
                     .directory
                     .limits
-                    .validate_limit_from_admin_api(name, text.as_deref())
+                    .validate_override_and_resolve_name(name, text.as_deref())
                     .map_err(StatusError::invalid_argument)?,
                 text,
             );
         }
         let sets_retention =
             TenantLimits::RETENTION_LIMIT_NAMES.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
-        if sets_retention && !self.deps.catalog.is_retention_protection_allowed() {
+        if sets_retention && !self.deps.catalog.format_limit_allows_custom_retention() {
             return refuse(
                 "cannot set a retention, because catalog.format-max allows a rollback to an older release, which would ignore it and delete the data: set the retention in runtime-config.file".to_owned(),
             );
@@ -220,7 +220,7 @@ impl AdminService {
             self.deps
                 .directory
                 .limits
-                .validate_consistency_of_admin_overrides(tenant, &record.limits)
+                .validate_retention_overrides(tenant, &record.limits)
                 .map_err(StatusError::invalid_argument)
         };
         let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));
@@ -237,7 +237,7 @@ impl AdminService {
             // again at the tenant's next catalog commit or daily usage count.
             self.record_outcome(
                 "directory",
-                self.deps.catalog.lock_out_retention_unaware_releases(tenant).await.map_err(to_status),
+                self.deps.catalog.upgrade_format_for_custom_retention(tenant).await.map_err(to_status),
             );
         }
         Ok(())

@@ -43,7 +43,7 @@ impl PerQuerySymbolTableLookup {
 
     /// Returns a cache key for the current symbol tables of these build ids, which are given as in pprof mappings. Returns `None` if none
     /// of them has a table.
-    pub async fn cache_key_from_table_versions(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
+    pub async fn symbols_cache_key(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
         Ok(self.find_tables(build_ids).await?.version())
     }
 

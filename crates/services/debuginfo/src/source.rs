@@ -71,7 +71,7 @@ impl<'a> SymbolisedProfileSource<'a> {
         if layer.stack_count() < base.stack_count() {
             self.extend(Arc::make_mut(&mut layer), &*base, tables).await?;
             if let Some(key) = key {
-                self.cache.insert(key, &layer);
+                self.cache.try_insert(key, &layer);
             }
         }
         Ok(Overlay { base, layer })

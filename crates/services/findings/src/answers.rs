@@ -4,9 +4,9 @@
 use std::cmp::Reverse;
 
 use flamelake_analysis::finding::{
-    Finding, FindingKind, FindingList, FindingState, ProgressOfBackgroundChecks, Release, ReleaseList, ReleaseVerdict,
+    Finding, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict, ReleasesResponse,
 };
-use flamelake_analysis::watch::{LeakDetectionSensitivity, RELEASE_SOAK_MIN_MS, TimeSpan};
+use flamelake_analysis::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
 use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
@@ -93,7 +93,7 @@ impl FindingsService {
         Ok(FindingList { findings, total, checked, price_note: prices.describe_assumed_prices(), prices })
     }
 
-    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> ProgressOfBackgroundChecks {
+    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingScanProgress {
         let census = document.census.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
@@ -116,7 +116,7 @@ impl FindingsService {
                 _ => None,
             })
         };
-        let mut checked = ProgressOfBackgroundChecks {
+        let mut checked = FindingScanProgress {
             enabled: self.deps.limits.for_tenant(tenant).findings_enabled,
             until_ms: document.census.map(|census| census.until_ms),
             services: census.services,
@@ -127,7 +127,7 @@ impl FindingsService {
                 .count(),
             releases_not_judged: recent().filter(|it| it.verdict == ReleaseVerdict::NotJudged && !is_first(it)).count(),
             releases_too_early: pending().count(),
-            releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_SOAK_MIN_MS).max(),
+            releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_OBSERVATION_MIN_MS).max(),
             leaks_checked: coverages().filter(|coverage| *coverage >= LeakDetectionSensitivity::Steep).count(),
             leaks_only_steep: coverages().filter(|coverage| *coverage == LeakDetectionSensitivity::Steep).count(),
             leaks_too_early: leaks_ready_ms().count(),
@@ -144,7 +144,7 @@ impl FindingsService {
         service: Option<&str>,
         version: Option<&str>,
         limit: usize,
-    ) -> Result<ReleaseList, StatusError> {
+    ) -> Result<ReleasesResponse, StatusError> {
         let document = self.load_shown(tenant).await?;
         let matches = |it: &&Release| {
             service.is_none_or(|name| name == it.service) && version.is_none_or(|name| name == it.version)
@@ -164,7 +164,7 @@ impl FindingsService {
             release.markdown =
                 release.to_markdown(&note) + &link.map(|link| format!("\n[Evidence](<{link}>)\n")).unwrap_or_default();
         }
-        Ok(ReleaseList { total: matching().count().max(releases.len()), releases })
+        Ok(ReleasesResponse { total: matching().count().max(releases.len()), releases })
     }
 
     /// Returns a placeholder entry for a requested release that is not listed. The entry explains why the release is missing, and whether

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
 use flamelake_analysis::watch::{
-    LeakDetectionSensitivity, REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionOnset,
+    LeakDetectionSensitivity, REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionOnset,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
@@ -202,8 +202,8 @@ impl FindingsDocument {
         // Never replace a release's final verdict with an undecided one. The profiles behind the verdict may have expired since, or the new
         // result may come from a check that began earlier.
         let is_judged = |release: &Release| {
-            release.verdict.has_passed_or_failed()
-                || release.environments.iter().any(|environment| environment.verdict.has_passed_or_failed())
+            release.verdict.is_conclusive()
+                || release.environments.iter().any(|environment| environment.verdict.is_conclusive())
         };
         if self.find_release(service, version).is_some_and(|old| is_judged(&old.release)) && !is_judged(&new.release) {
             return;
@@ -259,7 +259,7 @@ impl FindingsDocument {
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
             selector.may_match_series_with_label(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
-                && from_ms - REGRESSION_LOOKBACK_MS - RELEASE_SOAK_MIN_MS <= range.end().0
+                && from_ms - REGRESSION_LOOKBACK_MS - RELEASE_OBSERVATION_MIN_MS <= range.end().0
         };
         self.findings
             .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
@@ -273,7 +273,7 @@ impl FindingsDocument {
                 && selector.may_match_series_with_label(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);
             !has_lost_finding
-                && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + RELEASE_SOAK_MIN_MS))
+                && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + RELEASE_OBSERVATION_MIN_MS))
         });
         self.erased.push(delete_id.to_owned());
         self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));

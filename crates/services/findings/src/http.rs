@@ -3,7 +3,7 @@
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleaseList};
+use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
 use flamelake_analysis::moment::{TIME_EXAMPLES, parse_time_to_unix_ms};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
@@ -158,7 +158,7 @@ async fn releases(
     State((findings, tenancy)): Routes,
     headers: HeaderMap,
     query: RawQuery,
-) -> Result<Json<ReleaseList>, HttpError> {
+) -> Result<Json<ReleasesResponse>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
     let service = given(&request.params.service);
     let version = given(&request.params.version);

@@ -114,7 +114,7 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE).chain(["team", "owner"]);
+    let names = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 

@@ -1,8 +1,6 @@
 //! Merges the findings and releases of several tenants into one list.
 
-use flamelake_analysis::finding::{
-    Finding, FindingList, FindingState, ProgressOfBackgroundChecks, Release, ReleaseList,
-};
+use flamelake_analysis::finding::{Finding, FindingList, FindingScanProgress, FindingState, Release, ReleasesResponse};
 use flamelake_model::{StatusError, TenantId};
 
 use crate::answers::{FindingFilter, sort_by_urgency};
@@ -46,8 +44,8 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
     }
     let mut all = lists.remove(0);
     for FindingList { findings, total, checked, price_note, .. } in lists {
-        let sum = |of: fn(&ProgressOfBackgroundChecks) -> usize| of(&all.checked) + of(&checked);
-        all.checked = ProgressOfBackgroundChecks {
+        let sum = |of: fn(&FindingScanProgress) -> usize| of(&all.checked) + of(&checked);
+        all.checked = FindingScanProgress {
             enabled: all.checked.enabled || checked.enabled,
             until_ms: all.checked.until_ms.into_iter().chain(checked.until_ms).min(),
             services: sum(|it| it.services),
@@ -75,11 +73,11 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
     all
 }
 
-pub(crate) fn join_releases(tenants: &[TenantId], mut lists: Vec<ReleaseList>, limit: usize) -> ReleaseList {
+pub(crate) fn join_releases(tenants: &[TenantId], mut lists: Vec<ReleasesResponse>, limit: usize) -> ReleasesResponse {
     if lists.len() == 1 {
         return lists.remove(0);
     }
-    let mut all = ReleaseList { total: lists.iter().map(|list| list.total).sum(), releases: Vec::new() };
+    let mut all = ReleasesResponse { total: lists.iter().map(|list| list.total).sum(), releases: Vec::new() };
     for (tenant, list) in tenants.iter().zip(lists) {
         for mut release in list.releases {
             release.tenant = tenant.to_string();

@@ -29,5 +29,5 @@ use flamelake_api::roles::ProfileQueryRunner;
 
 pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
-pub use self::service::{FindingsService, FindingsServiceDeps, TenantOwnershipCheck};
+pub use self::service::{FindingsService, FindingsServiceDeps, ShouldCheckTenantFn};
 pub use self::store::FindingStore;

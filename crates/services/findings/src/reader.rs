@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::kind::is_better_source_of_measurement;
+use flamelake_analysis::kind::supersedes_profile_type;
 use flamelake_analysis::reading::{
     AggregatedProfileValue, AggregatedProfileValues, ProfileAggregationParams, TimeSteps,
 };
 use flamelake_analysis::report::SourceLineCost;
 use flamelake_analysis::watch::{
-    MeasuredResource, PROCESS_COST_TIME_STEP_MS, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceProcesses,
-    TimeSpan, environment_name_from_labels,
+    MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, TimeSpan,
+    USAGE_INTERVAL_MS, environment_name_from_labels,
 };
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
@@ -48,7 +48,7 @@ pub(crate) struct ServiceInventory {
 pub(crate) struct ProfiledFleet {
     pub(crate) subject: MeasuredResource,
     pub(crate) profile_type: ProfileType,
-    pub(crate) fleet: ServiceProcesses,
+    pub(crate) fleet: ServiceUsageHistory,
 }
 
 /// Reads the profiles of one tenant.
@@ -132,7 +132,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE))
+            .chain(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -170,7 +170,7 @@ impl ProfileReader {
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
-                ..=PROCESS_COST_TIME_STEP_MS => is_better_source_of_measurement(id, other),
+                ..=USAGE_INTERVAL_MS => supersedes_profile_type(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {
@@ -186,16 +186,16 @@ impl ProfileReader {
         selector: &Selector,
         version_labels: &[String],
         span: TimeSpan,
-    ) -> Result<ServiceProcesses, StatusError> {
+    ) -> Result<ServiceUsageHistory, StatusError> {
         let selector = selector.clone();
         let version_labels = version_labels.to_vec();
         let Some(selection) = self.select(Some(profile_type), &selector, span) else {
-            return Ok(ServiceProcesses::new(selector, Vec::new(), &[]));
+            return Ok(ServiceUsageHistory::new(selector, Vec::new(), &[]));
         };
-        let steps = TimeSteps::new(selection.range, Some(PROCESS_COST_TIME_STEP_MS));
+        let steps = TimeSteps::new(selection.range, Some(USAGE_INTERVAL_MS));
         let profile_type = profile_type.clone();
         let (coverage, sample_labels) =
-            self.querier.read_pushes(&self.tenant, selection, PROCESS_COST_TIME_STEP_MS, self.urgency).await?;
+            self.querier.read_pushes(&self.tenant, selection, USAGE_INTERVAL_MS, self.urgency).await?;
         run_blocking(move || {
             let factor = to_nanoseconds(&profile_type) as f64;
             let are_states = coverage.has_states || is_gauge_profile_type(&profile_type.to_string());
@@ -203,7 +203,7 @@ impl ProfileReader {
                 vec![coverage],
                 ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels },
             );
-            let mut fleet = ServiceProcesses::from_profile_values(selector, &readings, are_states, &version_labels);
+            let mut fleet = ServiceUsageHistory::from_profile_values(selector, &readings, are_states, &version_labels);
             fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
             fleet
         })
@@ -300,15 +300,13 @@ impl ProfileReader {
             step_ms: 1,
         };
         let PartialResult::FunctionSeries(series) =
-            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(PROCESS_COST_TIME_STEP_MS))).await?
+            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(USAGE_INTERVAL_MS))).await?
         else {
             return Err(mismatch());
         };
         let sums = series.functions.into_iter().map(|series| {
-            let points = series
-                .points
-                .iter()
-                .map(|point| (point.timestamp.0.div_euclid(PROCESS_COST_TIME_STEP_MS), point.total as f64));
+            let points =
+                series.points.iter().map(|point| (point.timestamp.0.div_euclid(USAGE_INTERVAL_MS), point.total as f64));
             (series.function, points.collect())
         });
         Ok(sums.collect())

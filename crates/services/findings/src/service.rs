@@ -25,7 +25,7 @@ use crate::webhook::Webhook;
 
 /// A callback that returns whether this process should check a tenant for findings. If it returns `true` in two processes at once, both do
 /// the work, but no chat message is sent twice.
-pub type TenantOwnershipCheck = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
+pub type ShouldCheckTenantFn = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 
 /// The dependencies of [`FindingsService`].
 #[derive(Clone)]
@@ -37,7 +37,7 @@ pub struct FindingsServiceDeps {
     /// Provides each tenant's settings for findings: whether they are enabled, the version labels, the prices and the retention.
     pub limits: Arc<dyn LimitsSource>,
     /// Decides which tenants this process checks for findings.
-    pub owns: TenantOwnershipCheck,
+    pub owns: ShouldCheckTenantFn,
     /// The source of time.
     pub clock: SharedClock,
     /// Where metrics are registered.

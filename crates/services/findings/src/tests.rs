@@ -11,8 +11,8 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    LabelGroupTotal, ProfileQueryRunner, ProfileRemovalListener as _, QueryPriority, TimeRangeEmptinessQuery,
-    TimeWindowTotalsQuery, TimeWindowTotalsReader,
+    LabelGroupTotal, ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery,
+    ProfileTotalsReader, QueryPriority,
 };
 use flamelake_config::{Limits, Secret};
 use flamelake_model::coverage::PushSummaries;
@@ -40,15 +40,15 @@ struct EmptyQuerier {
 }
 
 #[async_trait]
-impl TimeWindowTotalsReader for EmptyQuerier {
+impl ProfileTotalsReader for EmptyQuerier {
     async fn window_totals(
         &self,
-        _: TimeWindowTotalsQuery,
+        _: ProfileTotalsQuery,
     ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
         Ok(AnswerWithMissingData::default())
     }
 
-    async fn is_silent(&self, _: TimeRangeEmptinessQuery) -> bool {
+    async fn is_silent(&self, _: ProfileAbsenceQuery) -> bool {
         !self.claims_profiles.load(Ordering::Relaxed)
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::ReleaseVerdict;
-use flamelake_api::roles::TimeRangeEmptinessQuery;
+use flamelake_api::roles::ProfileAbsenceQuery;
 use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;
@@ -142,7 +142,7 @@ impl FindingsService {
             return false;
         }
         let start_ms = notes.unwatched_ms - LATE_MS;
-        let query = TimeRangeEmptinessQuery { tenant: tenant.clone(), start_ms, end_ms: now_ms, is_confirmed: false };
+        let query = ProfileAbsenceQuery { tenant: tenant.clone(), start_ms, end_ms: now_ms, is_confirmed: false };
         let is_silent = self.deps.querier.is_silent(query).await;
         notes.silent_ms = if is_silent { now_ms } else { 0 };
         !is_silent

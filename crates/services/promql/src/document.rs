@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 
 use flamelake_model::label_name;
 
-use crate::values::{EvaluationTimes, RangeSeries, Series, Vector};
+use crate::values::{EvaluationTimes, Series, SeriesWithSamples, Vector};
 
 /// Formats a number in Go's shortest notation, with an exponent if it is very large or very small.
 #[derive(Clone, Copy, Debug)]
@@ -13,13 +13,13 @@ pub(crate) struct Value(pub(crate) f64);
 
 /// Formats a number in Go's shortest notation without an exponent, as `count_values` does.
 #[derive(Clone, Copy, Debug)]
-pub struct FloatWithoutExponent(pub f64);
+pub struct PlainDecimalFormatter(pub f64);
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let magnitude = self.0.abs();
         if !self.0.is_finite() || magnitude == 0.0 || (1e-6..1e21).contains(&magnitude) {
-            return FloatWithoutExponent(self.0).fmt(f);
+            return PlainDecimalFormatter(self.0).fmt(f);
         }
         let text = format!("{:e}", self.0);
         let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
@@ -28,7 +28,7 @@ impl fmt::Display for Value {
     }
 }
 
-impl fmt::Display for FloatWithoutExponent {
+impl fmt::Display for PlainDecimalFormatter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             f64::INFINITY => f.write_str("+Inf"),
@@ -77,7 +77,7 @@ pub(crate) enum QueryResult {
     /// The scalar result of a range query, with one value per step.
     Numbers(EvaluationTimes, Vec<f64>),
     /// The raw samples of a range vector.
-    Samples(Vec<RangeSeries>),
+    Samples(Vec<SeriesWithSamples>),
 }
 
 impl QueryResult {
@@ -189,7 +189,7 @@ mod tests {
         ] {
             assert_eq!(text(number), expected);
         }
-        assert_eq!(FloatWithoutExponent(1e21).to_string(), "1000000000000000000000");
+        assert_eq!(PlainDecimalFormatter(1e21).to_string(), "1000000000000000000000");
     }
 
     #[test]

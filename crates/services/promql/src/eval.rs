@@ -10,12 +10,12 @@ use flamelake_model::StatusError;
 use crate::ast::{Expr, VectorSelector};
 use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
-use crate::values::{Budget, EvaluationTimes, PointsInTimeWindowRule, RangeSeries, Series, Value, Vector};
+use crate::values::{Budget, EvaluationTimes, Series, SeriesWithSamples, Value, Vector, WindowSemantics};
 
 /// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
 pub(crate) struct SelectorSamples {
-    pub(crate) selectors: Vec<Vec<RangeSeries>>,
+    pub(crate) selectors: Vec<Vec<SeriesWithSamples>>,
 }
 
 /// Evaluates expressions by walking the syntax tree.
@@ -167,12 +167,12 @@ impl Evaluator<'_> {
 }
 
 /// Converts a series with one value per evaluation time to a list of timestamped samples.
-fn points(series: &Series, steps: EvaluationTimes) -> RangeSeries {
+fn points(series: &Series, steps: EvaluationTimes) -> SeriesWithSamples {
     let points = steps.iter().zip(&series.values).filter_map(|(at, value)| Some((at, (*value)?)));
-    RangeSeries {
+    SeriesWithSamples {
         name: series.name.clone(),
         labels: series.labels.clone(),
         points: points.collect(),
-        layout: PointsInTimeWindowRule::Samples,
+        layout: WindowSemantics::Samples,
     }
 }

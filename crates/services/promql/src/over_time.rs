@@ -9,7 +9,7 @@
 use flamelake_model::StatusError;
 
 use crate::values::{
-    Budget, EvaluationTimes, PointsInTimeWindowRule, RangeSeries, Series, SeriesExistenceTimes, TimedValue, Vector,
+    Budget, EvaluationTimes, Series, SeriesExistenceTimes, SeriesWithSamples, TimedValue, Vector, WindowSemantics,
 };
 
 /// A function that reduces the samples of a non-empty window to one value.
@@ -64,7 +64,7 @@ impl OverTime {
 /// A range vector: series with their samples, and the windows to evaluate.
 #[derive(Debug)]
 pub(crate) struct Windows {
-    pub(crate) series: Vec<RangeSeries>,
+    pub(crate) series: Vec<SeriesWithSamples>,
     /// The end of the time window, such as the 5 minutes of `x[5m]`, for each evaluation time. With the `@` modifier, there is a single end
     /// that applies to all evaluation times.
     pub(crate) ends: EvaluationTimes,
@@ -108,10 +108,10 @@ impl Windows {
     }
 
     /// Returns each series with only its samples in the last time window. An instant query has no other windows.
-    pub(crate) fn last(&self) -> Vec<RangeSeries> {
-        let within = |series: &RangeSeries| {
+    pub(crate) fn last(&self) -> Vec<SeriesWithSamples> {
+        let within = |series: &SeriesWithSamples| {
             let points = Window::over(series, self.range_ms).at(self.ends.last_ms());
-            RangeSeries { points: points.into(), ..series.clone() }
+            SeriesWithSamples { points: points.into(), ..series.clone() }
         };
         self.series.iter().map(within).filter(|series| !series.points.is_empty()).collect()
     }
@@ -166,13 +166,13 @@ impl<'a> Window<'a> {
     }
 
     /// Creates a sliding window of `range_ms` over a series. The series' field `layout` determines which of its points belong to a window.
-    pub(crate) fn over(series: &'a RangeSeries, range_ms: i64) -> Self {
+    pub(crate) fn over(series: &'a SeriesWithSamples, range_ms: i64) -> Self {
         match &series.layout {
-            PointsInTimeWindowRule::Samples => Self::new(&series.points, range_ms),
-            PointsInTimeWindowRule::Filled(presence) => {
+            WindowSemantics::Samples => Self::new(&series.points, range_ms),
+            WindowSemantics::Filled(presence) => {
                 Self { presence: Some(presence), ..Self::new(&series.points, range_ms) }
             }
-            PointsInTimeWindowRule::WindowAmounts => Self::new(&series.points, 1),
+            WindowSemantics::WindowAmounts => Self::new(&series.points, 1),
         }
     }
 
@@ -269,15 +269,15 @@ mod tests {
 
     #[test]
     fn the_layout_decides_what_a_window_holds() {
-        let sums = |layout: PointsInTimeWindowRule| {
+        let sums = |layout: WindowSemantics| {
             let points = [(10, 0.0), (20, 5.0), (30, 0.0), (40, 0.0), (50, 0.0)].into();
-            let series = RangeSeries { name: None, labels: Default::default(), points, layout };
+            let series = SeriesWithSamples { name: None, labels: Default::default(), points, layout };
             let mut window = Window::over(&series, 20);
             [10, 20, 30, 40, 50].map(|end| OverTime::Sum.apply(window.at(end), 20))
         };
-        let filled = |unless| PointsInTimeWindowRule::Filled(SeriesExistenceTimes { observed: [20].into(), unless });
-        assert_eq!(sums(PointsInTimeWindowRule::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
-        assert_eq!(sums(PointsInTimeWindowRule::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
+        let filled = |unless| WindowSemantics::Filled(SeriesExistenceTimes { observed: [20].into(), unless });
+        assert_eq!(sums(WindowSemantics::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(WindowSemantics::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
         assert_eq!(sums(filled(None)), [None, Some(5.0), Some(5.0), None, None]);
         assert_eq!(sums(filled(Some([20, 50].into()))), [Some(0.0), Some(5.0), Some(5.0), Some(0.0), None]);
     }

@@ -9,7 +9,7 @@
 //! Sums below 2^53 are exact. Above that, and in the division of `rate`, the last bits may differ. An instant selector needs the newest
 //! profile of each series, so it is read in full.
 
-use flamelake_model::{StatusError, common_divisor};
+use flamelake_model::{StatusError, greatest_common_divisor};
 
 use crate::ast::{
     Aggregate, Aggregator, At, Call, Expr, Grouping, ParsedPromqlQuery, Subquery, TimeModifiers, VectorSelector,
@@ -55,13 +55,13 @@ pub(crate) struct SelectorPlan {
     /// evaluation time.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: LabelsToKeep,
-    pub(crate) usage: SelectorEvaluationContext,
+    pub(crate) usage: SelectorHints,
 }
 
 /// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the storage that provides the
 /// series can determine this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ValueKind {
+pub enum SampleSemantics {
     /// Each value was consumed during its own span of time, like the CPU time in a 10-second profile. Successive values can be added up.
     Amount,
     /// Each value is a measurement at one moment, like the memory in use. It behaves like a Prometheus gauge.
@@ -71,34 +71,34 @@ pub enum ValueKind {
 /// The kind of value that a PromQL function requires. For example, `rate` needs amounts, such as CPU time, and `delta` needs states, such
 /// as memory in use. The storage rejects, omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ValueKindRequiredByFunction {
+pub struct FunctionInputRequirement {
     /// The name of the function.
     pub function: &'static str,
     /// The kind of value that the function needs.
-    pub value_kind: ValueKind,
+    pub value_kind: SampleSemantics,
 }
 
 /// How a PromQL query uses the samples of one selector, for example in `rate` or in a subquery. The storage uses this to decide what it
 /// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SelectorEvaluationContext {
+pub struct SelectorHints {
     /// Set if the samples are passed to a function that accepts only one kind of value. The kinds are amounts, such as CPU time, and
     /// states, such as memory in use.
-    pub demand: Option<ValueKindRequiredByFunction>,
+    pub demand: Option<FunctionInputRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the total of each window and not the single samples.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
     pub in_subquery: bool,
 }
 
-impl SelectorEvaluationContext {
+impl SelectorHints {
     /// Returns the usage of the selectors inside the arguments of `call`, given that `self` is the usage at the call itself. For example,
     /// in `rate(x[5m])` the values of `x` must be amounts that add up.
     fn within(self, call: &Call) -> Self {
-        let own = |value_kind| Some(ValueKindRequiredByFunction { function: call.function.name, value_kind });
+        let own = |value_kind| Some(FunctionInputRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
-            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
-            Body::Trend(_) => own(ValueKind::State),
+            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(SampleSemantics::Amount),
+            Body::Trend(_) => own(SampleSemantics::State),
             // These functions return amounts (such as CPU time) for amounts, and states (such as memory in use) for states. So if an
             // enclosing function requires one of the two kinds, the requirement also applies to their argument.
             Body::Math(_)
@@ -156,7 +156,7 @@ impl Plan {
     pub(crate) fn new(query: &ParsedPromqlQuery, scope: PlanOptions) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
-        planner.walk(&query.root, scope.steps, SelectorEvaluationContext::default())?;
+        planner.walk(&query.root, scope.steps, SelectorHints::default())?;
         let unplanned = || {
             StatusError::internal(
                 "internal error: a PromQL selector is missing from the query plan; please report this",
@@ -176,12 +176,7 @@ struct Planner {
 }
 
 impl Planner {
-    fn walk(
-        &mut self,
-        expr: &Expr,
-        steps: EvaluationTimes,
-        usage: SelectorEvaluationContext,
-    ) -> Result<(), StatusError> {
+    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SelectorHints) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
@@ -194,7 +189,7 @@ impl Planner {
                 Ok(())
             }
             Expr::Subquery(subquery) => {
-                self.subquery(subquery, steps, SelectorEvaluationContext { is_rate: false, in_subquery: true, ..usage })
+                self.subquery(subquery, steps, SelectorHints { is_rate: false, in_subquery: true, ..usage })
             }
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
@@ -218,7 +213,7 @@ impl Planner {
         &mut self,
         aggregate: &Aggregate,
         steps: EvaluationTimes,
-        usage: SelectorEvaluationContext,
+        usage: SelectorHints,
     ) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
@@ -244,7 +239,7 @@ impl Planner {
         steps: EvaluationTimes,
         range_ms: i64,
         labels: LabelsToKeep,
-        usage: SelectorEvaluationContext,
+        usage: SelectorHints,
     ) {
         let times = self.shifted(selector.shift, steps);
         self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels, usage);
@@ -257,7 +252,7 @@ impl Planner {
         window_ms: i64,
         bucket_ms: Option<i64>,
         labels: LabelsToKeep,
-        usage: SelectorEvaluationContext,
+        usage: SelectorHints,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {
@@ -269,7 +264,7 @@ impl Planner {
         &mut self,
         subquery: &Subquery,
         steps: EvaluationTimes,
-        usage: SelectorEvaluationContext,
+        usage: SelectorHints,
     ) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
@@ -314,7 +309,7 @@ fn window_sum(call: &Call, is_kind: fn(OverTime) -> bool) -> Option<(&VectorSele
 /// consist of whole buckets, so a step of 2 minutes and `x[5m]` allow buckets of 1 minute. If that gives fewer than [`BUCKETS_MIN`]
 /// buckets, the width is reduced where possible.
 fn bucket_ms(times: EvaluationTimes, range_ms: i64) -> i64 {
-    let width = if times.count == 1 { range_ms } else { common_divisor([times.step, range_ms]) };
+    let width = if times.count == 1 { range_ms } else { greatest_common_divisor([times.step, range_ms]) };
     let buckets = (times.last_ms() - times.start + range_ms) / width;
     let parts = (1..=BUCKET_PARTS_MAX).find(|parts| width % parts == 0 && buckets * parts >= BUCKETS_MIN);
     width / parts.unwrap_or(1)

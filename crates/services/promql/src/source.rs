@@ -5,8 +5,8 @@ use flamelake_model::StatusError;
 use flamelake_model::selector::Matcher;
 
 use crate::eval::SelectorSamples;
-use crate::plan::{LabelsToKeep, Plan, SelectorEvaluationContext, SelectorPlan};
-use crate::values::{EvaluationTimes, RangeSeries, check_sample_limit};
+use crate::plan::{LabelsToKeep, Plan, SelectorHints, SelectorPlan};
+use crate::values::{EvaluationTimes, SeriesWithSamples, check_sample_limit};
 
 /// A request for the samples in `(after, until]`.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,7 +25,7 @@ pub struct SampleLoadRequest {
     /// first window starts at `after`.
     pub ends: EvaluationTimes,
     /// What the query does with the samples.
-    pub usage: SelectorEvaluationContext,
+    pub usage: SelectorHints,
 }
 
 impl SampleLoadRequest {
@@ -40,7 +40,7 @@ impl SampleLoadRequest {
 pub trait SeriesSource: Send + Sync {
     /// Returns the matching series, with their samples in order of time. The fields `labels` and `bucket_ms` of the request are optional
     /// hints: a source may return more labels and finer samples than they ask for.
-    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError>;
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError>;
 }
 
 /// Loads all samples of a plan, and returns them with their count. Fails with `resource_exhausted` if there are more than `samples_max`.
@@ -49,7 +49,7 @@ pub(crate) async fn load_all(
     plan: &Plan,
     samples_max: usize,
 ) -> Result<(SelectorSamples, usize), StatusError> {
-    let mut known: Vec<(SampleLoadRequest, Vec<RangeSeries>)> = Vec::new();
+    let mut known: Vec<(SampleLoadRequest, Vec<SeriesWithSamples>)> = Vec::new();
     let mut data = SelectorSamples::default();
     let mut samples = 0_usize;
     for plan in &plan.selectors {

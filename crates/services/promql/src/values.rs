@@ -88,7 +88,7 @@ pub type TimedValue = (i64, f64);
 
 /// A series with its samples, in order of time.
 #[derive(Clone, Debug, PartialEq)]
-pub struct RangeSeries {
+pub struct SeriesWithSamples {
     /// Name of the metric.
     pub name: Option<Arc<str>>,
     /// All labels except the name.
@@ -96,12 +96,12 @@ pub struct RangeSeries {
     /// The samples in order of time, at most one per millisecond.
     pub points: Arc<[TimedValue]>,
     /// How the evaluator decides which of the points belong to a time window.
-    pub layout: PointsInTimeWindowRule,
+    pub layout: WindowSemantics,
 }
 
-/// Which points of a [`RangeSeries`] belong to a time window, such as the 5 minutes of `x[5m]`.
+/// Which points of a [`SeriesWithSamples`] belong to a time window, such as the 5 minutes of `x[5m]`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub enum PointsInTimeWindowRule {
+pub enum WindowSemantics {
     /// The points are ordinary samples. A time window contains those after its start, up to and including its end.
     #[default]
     Samples,
@@ -109,7 +109,7 @@ pub enum PointsInTimeWindowRule {
     /// counts as existing.
     Filled(SeriesExistenceTimes),
     /// Each point is already the total of the whole time window that ends at the point's timestamp. The storage may return such points only
-    /// if the selector is the argument of `rate`. See [`SelectorEvaluationContext::is_rate`](crate::SelectorEvaluationContext::is_rate).
+    /// if the selector is the argument of `rate`. See [`SelectorHints::is_rate`](crate::SelectorHints::is_rate).
     WindowAmounts,
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{LabelGroupTotal, TimeWindowTotalsQuery, TimeWindowTotalsReader};
+use flamelake_api::roles::{LabelGroupTotal, ProfileTotalsQuery, ProfileTotalsReader};
 use flamelake_model::Label;
 use flamelake_model::recording_rule::RecordingRuleQuery;
 use flamelake_model::{AnswerWithMissingData, ErrorCode, StatusError, TenantId};
@@ -23,7 +23,7 @@ const ATTEMPTS_MAX: u32 = 5;
 /// Evaluates rules by querying profiles.
 #[derive(Clone)]
 pub(crate) struct Evaluator {
-    pub(crate) querier: Arc<dyn TimeWindowTotalsReader>,
+    pub(crate) querier: Arc<dyn ProfileTotalsReader>,
     pub(crate) clock: SharedClock,
     /// The label that names the tenant; empty for no label.
     pub(crate) tenant_label: String,
@@ -134,7 +134,7 @@ impl Evaluator {
     ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let RecordingRuleQuery { profile_type, selector, value } =
             rule.spec.parse_query().map_err(|error| StatusError::from_error_with_code(&error))?;
-        let query = TimeWindowTotalsQuery {
+        let query = ProfileTotalsQuery {
             tenant: tenant.clone(),
             profile_type,
             selector,

@@ -2,7 +2,7 @@
 //! `docs/formats/documents.md#recording-rules`).
 //!
 //! Each rule yields exactly one value per window, even if processes crash, are suspended or run concurrently. This crate does not depend on
-//! the querier: it reads profiles through [`TimeWindowTotalsReader`].
+//! the querier: it reads profiles through [`ProfileTotalsReader`].
 
 mod config;
 mod rule;
@@ -19,10 +19,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::TimeWindowTotalsReader;
+use flamelake_api::roles::ProfileTotalsReader;
 use flamelake_api::settings::v1;
 use flamelake_config::LimitsSource;
-use flamelake_model::recording_rule::{is_configured_rule_id, is_valid_prometheus_label_name};
+use flamelake_model::recording_rule::{is_static_rule_id, is_valid_prometheus_label_name};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::{MethodIdempotence, RpcRouter};
@@ -52,9 +52,9 @@ pub trait RecordingRuleOwnership: fmt::Debug + Send + Sync {
 
 /// The [`RecordingRuleOwnership`] for a server that is not part of a cluster. Such a server evaluates the recording rules of all tenants.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct AllTenantsOwnedLocally;
+pub struct StandaloneRuleOwnership;
 
-impl RecordingRuleOwnership for AllTenantsOwnedLocally {
+impl RecordingRuleOwnership for StandaloneRuleOwnership {
     fn owns(&self, _: &TenantId) -> bool {
         true
     }
@@ -64,7 +64,7 @@ impl RecordingRuleOwnership for AllTenantsOwnedLocally {
 #[derive(Clone)]
 pub struct RecordingRulesDeps {
     /// Answers the queries of rules.
-    pub querier: Arc<dyn TimeWindowTotalsReader>,
+    pub querier: Arc<dyn ProfileTotalsReader>,
     /// The bucket that stores the recording rules and their results.
     pub bucket: Bucket,
     /// Provides each tenant's maximum number of recording rules, and the rules that the configuration defines for that tenant.
@@ -275,7 +275,7 @@ impl RecordingRules {
 }
 
 fn refuse_provisioned(id: &str) -> Result<(), StatusError> {
-    if is_configured_rule_id(id) {
+    if is_static_rule_id(id) {
         let why =
             "this rule comes from the configuration (recording-rules.static of the tenant's limits): change it there";
         return Err(StatusError::new(ErrorCode::FailedPrecondition, why));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_config::LimitsSource;
-use flamelake_model::recording_rule::is_configured_rule_id;
+use flamelake_model::recording_rule::is_static_rule_id;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::DocumentVersionId;
 use flamelake_runtime::Backoff;
@@ -92,8 +92,8 @@ impl DeliveredWindow {
     /// Whether `ids` and the newest stored time window list the same configured rules. Only rules that the configuration defines are
     /// compared, not those created through the API.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
-        let stored = self.rules.iter().map(String::as_str).filter(|id| is_configured_rule_id(id));
-        ids.filter(|id| is_configured_rule_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
+        let stored = self.rules.iter().map(String::as_str).filter(|id| is_static_rule_id(id));
+        ids.filter(|id| is_static_rule_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
     }
 }
 

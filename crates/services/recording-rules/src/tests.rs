@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::WriteRequest;
-use flamelake_api::roles::{LabelGroupTotal, TimeRangeEmptinessQuery, TimeWindowTotalsQuery};
+use flamelake_api::roles::{LabelGroupTotal, ProfileAbsenceQuery, ProfileTotalsQuery};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
 use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
@@ -40,14 +40,14 @@ struct FakeQuerier {
 }
 
 #[async_trait]
-impl TimeWindowTotalsReader for FakeQuerier {
-    async fn is_silent(&self, query: TimeRangeEmptinessQuery) -> bool {
+impl ProfileTotalsReader for FakeQuerier {
+    async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
         self.silence.answer(query.is_confirmed, self.is_empty.load(Ordering::Relaxed))
     }
 
     async fn window_totals(
         &self,
-        query: TimeWindowTotalsQuery,
+        query: ProfileTotalsQuery,
     ) -> Result<flamelake_model::AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
         self.silence.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
@@ -161,10 +161,10 @@ impl World {
 
     fn rules(&self) -> RecordingRules {
         let deps = RecordingRulesDeps {
-            querier: Arc::clone(&self.profiles) as Arc<dyn TimeWindowTotalsReader>,
+            querier: Arc::clone(&self.profiles) as Arc<dyn ProfileTotalsReader>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(self.limits.clone())),
-            ownership: Arc::new(AllTenantsOwnedLocally),
+            ownership: Arc::new(StandaloneRuleOwnership),
             clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
         };

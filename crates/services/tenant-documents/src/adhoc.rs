@@ -49,14 +49,14 @@ pub struct UploadedPprofProfile {
 }
 
 /// Converts a file of any supported format to pprof messages. The error text is returned to the user.
-pub type AdHocFileConverter = dyn Fn(&Bytes) -> Result<Vec<UploadedPprofProfile>, String> + Send + Sync;
+pub type UploadToPprofConverter = dyn Fn(&Bytes) -> Result<Vec<UploadedPprofProfile>, String> + Send + Sync;
 
 /// The service that stores and renders ad hoc profiles. Cheap to clone.
 #[derive(Clone)]
 pub struct AdHocProfiles {
     store: Store,
     limits: Arc<dyn LimitsSource>,
-    formats: Arc<AdHocFileConverter>,
+    formats: Arc<UploadToPprofConverter>,
     clock: SharedClock,
 }
 
@@ -72,7 +72,7 @@ impl AdHocProfiles {
         bucket: Bucket,
         clock: SharedClock,
         limits: Arc<dyn LimitsSource>,
-        file_converter: Arc<AdHocFileConverter>,
+        file_converter: Arc<UploadToPprofConverter>,
     ) -> Self {
         Self { store: Store::new(bucket, Arc::clone(&clock)), limits, formats: file_converter, clock }
     }

@@ -7,6 +7,6 @@ mod settings;
 mod adhoc;
 mod async_queries;
 
-pub use adhoc::{AdHocFileConverter, AdHocProfiles, UploadedPprofProfile};
+pub use adhoc::{AdHocProfiles, UploadToPprofConverter, UploadedPprofProfile};
 pub use async_queries::{AsyncQueries, AsyncQueriesDeps};
 pub use settings::TenantSettingsService;

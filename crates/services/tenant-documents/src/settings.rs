@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_api::settings::v1;
-use flamelake_model::stack_filter::{CODE_OWNERSHIP_SETTING_NAME_PREFIX, StackFilter};
+use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLives};
 use flamelake_object_storage::{Bucket, VersionedTenantDocument};
 use flamelake_rpc::{MethodIdempotence, RpcRouter};
@@ -162,8 +162,8 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
         let why = format!("the value of the setting has {bytes} bytes; {VALUE_BYTES_MAX} are allowed");
         return Err(StatusError::invalid_argument(why));
     }
-    if setting.name.starts_with(CODE_OWNERSHIP_SETTING_NAME_PREFIX) {
-        StackFilter::from_own_or_library_rules(&setting.value)?;
+    if setting.name.starts_with(OWN_CODE_SETTING_PREFIX) {
+        StackFilter::parse_code_origin_overrides(&setting.value)?;
     }
     let is_web_address = ["http://", "https://"].iter().any(|scheme| setting.value.starts_with(scheme));
     if setting.name == TRACE_URL_SETTING && !(is_web_address && setting.value.contains("{traceId}")) {

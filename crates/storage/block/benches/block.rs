@@ -7,7 +7,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
@@ -22,8 +22,8 @@ const SERIES: usize = 20;
 const PROFILES: usize = 20;
 const SAMPLES: usize = 500;
 
-fn identity() -> BlockIdAndOrigin {
-    BlockIdAndOrigin {
+fn identity() -> BlockProvenance {
+    BlockProvenance {
         ulid: Ulid(1),
         tenant: TenantId::anonymous(),
         level: 0,

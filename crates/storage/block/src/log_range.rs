@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 
 /// The times from `first_ns` to `last_ns`, both inclusive, in Unix nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct TimePeriod {
+pub struct RowTimeBounds {
     /// The earliest time.
     pub first_ns: i64,
     /// The latest time.
     pub last_ns: i64,
 }
 
-impl Default for TimePeriod {
+impl Default for RowTimeBounds {
     fn default() -> Self {
         Self::UNBOUNDED
     }
 }
 
-impl TimePeriod {
+impl RowTimeBounds {
     /// The unbounded period, which contains every timestamp.
     pub const UNBOUNDED: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
 
@@ -62,15 +62,20 @@ pub struct WriteAheadLogRange {
     pub to: u64,
     /// The range includes only rows with a timestamp in this period. In blocks before version 3, the period is always
     /// unbounded.
-    #[serde(default, skip_serializing_if = "TimePeriod::is_unbounded")]
-    pub period: TimePeriod,
+    #[serde(default, skip_serializing_if = "RowTimeBounds::is_unbounded")]
+    pub period: RowTimeBounds,
 }
 
 impl WriteAheadLogRange {
     /// Creates a range with all rows of the segments `start_segment_exclusive < seq <= end_segment_inclusive`, regardless of their
     /// timestamps.
     pub fn new(log_name: impl Into<String>, start_segment_exclusive: u64, end_segment_inclusive: u64) -> Self {
-        Self { log: log_name.into(), from: start_segment_exclusive, to: end_segment_inclusive, period: TimePeriod::UNBOUNDED }
+        Self {
+            log: log_name.into(),
+            from: start_segment_exclusive,
+            to: end_segment_inclusive,
+            period: RowTimeBounds::UNBOUNDED,
+        }
     }
 
     /// Whether the two ranges have rows in common.
@@ -82,7 +87,7 @@ impl WriteAheadLogRange {
     }
 
     /// Returns the part of the range that is in `period`.
-    pub fn restrict_to_period(&self, period: TimePeriod) -> Option<Self> {
+    pub fn restrict_to_period(&self, period: RowTimeBounds) -> Option<Self> {
         Some(Self { period: self.period.intersect(period)?, ..self.clone() })
     }
 
@@ -94,10 +99,16 @@ impl WriteAheadLogRange {
         // Think of a range as a rectangle, with log segments on one axis and time on the other. Removing `excluded` leaves up to four
         // parts. Two are the segments before and after it. The other two are the times before and after it, within the shared segments.
         let common = Self { from: excluded.from.max(self.from), to: excluded.to.min(self.to), ..self.clone() };
-        let earlier =
-            excluded.period.first_ns.checked_sub(1).map(|last_ns| TimePeriod { last_ns, ..TimePeriod::UNBOUNDED });
-        let later =
-            excluded.period.last_ns.checked_add(1).map(|first_ns| TimePeriod { first_ns, ..TimePeriod::UNBOUNDED });
+        let earlier = excluded
+            .period
+            .first_ns
+            .checked_sub(1)
+            .map(|last_ns| RowTimeBounds { last_ns, ..RowTimeBounds::UNBOUNDED });
+        let later = excluded
+            .period
+            .last_ns
+            .checked_add(1)
+            .map(|first_ns| RowTimeBounds { first_ns, ..RowTimeBounds::UNBOUNDED });
         let other_times = earlier.into_iter().chain(later).filter_map(|period| common.restrict_to_period(period));
         let other_segments = [Self { to: common.from, ..self.clone() }, Self { from: common.to, ..self }];
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
@@ -174,12 +185,12 @@ mod tests {
     #[test]
     fn a_hole_and_the_rest_hold_each_row_once() {
         let whole = WriteAheadLogRange::new("a", 0, 6);
-        for period in TimePeriod::split_timeline_at(&[2, 4]) {
+        for period in RowTimeBounds::split_timeline_at(&[2, 4]) {
             let hole = WriteAheadLogRange { period, ..WriteAheadLogRange::new("a", 1, 3) };
             let parts = [whole.clone().subtract_range(&hole), vec![hole]].concat();
             for (seq, time) in (0..6).flat_map(|seq| (0..6).map(move |time| (seq, time))) {
                 let row = WriteAheadLogRange {
-                    period: TimePeriod { first_ns: time, last_ns: time },
+                    period: RowTimeBounds { first_ns: time, last_ns: time },
                     ..WriteAheadLogRange::new("a", seq, seq + 1)
                 };
                 assert_eq!(parts.iter().filter(|part| part.overlaps(&row)).count(), 1, "{row:?}");

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
 use xxhash_rust::xxh3::Xxh3;
 
-pub use crate::log_range::{LogRanges, TimePeriod, WriteAheadLogRange};
+pub use crate::log_range::{LogRanges, RowTimeBounds, WriteAheadLogRange};
 use crate::shard::Shard;
 use crate::summary::{BlockBloomFilter, BlockSummary};
 
@@ -19,7 +19,7 @@ use crate::summary::{BlockBloomFilter, BlockSummary};
 pub const FIRST_BLOCK_VERSION: u32 = 1;
 /// The version of the block format that introduced shards, which are blocks that hold only a subset of a tenant's services.
 pub const BLOCK_VERSION_WITH_SHARDS: u32 = 2;
-/// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`TimePeriod`].
+/// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`RowTimeBounds`].
 pub const BLOCK_VERSION_WITH_HOURLY_SUMS: u32 = 3;
 /// The highest version of the block format that this release can read.
 pub const BLOCK_VERSION_MAX: u32 = BLOCK_VERSION_WITH_HOURLY_SUMS;
@@ -46,7 +46,7 @@ pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::PERIOD_UNIT,
     label_name::TYPE_LABEL_FOR_EMPTY_PROFILES,
     label_name::LABEL_LISTING_GAUGE_TYPES,
-    label_name::LABEL_MARKING_DROPPED_STACKS,
+    label_name::SAMPLED_OUT_MARKER,
 ];
 
 /// Consecutive rows of one table.

@@ -36,7 +36,7 @@ pub struct PartitionStream<'a> {
 impl From<PartitionRows> for PartitionStream<'_> {
     fn from(mut rows: PartitionRows) -> Self {
         rows.series.sort_by(|a, b| a.labels.cmp(&b.labels));
-        let mut used_stacks = initial_used_flags_per_stack(&*rows.symbols);
+        let mut used_stacks = cleared_stack_usage_mask(&*rows.symbols);
         for stack in rows.series.iter().flat_map(|series| &series.stacks) {
             used_stacks[*stack as usize] = true;
         }
@@ -51,7 +51,7 @@ impl From<PartitionRows> for PartitionStream<'_> {
 }
 
 /// Returns the initial value of [`PartitionStream::used_stacks`], which is `false` for every stack.
-pub fn initial_used_flags_per_stack(symbols: &dyn SymbolSource) -> StackUsageMask {
+pub fn cleared_stack_usage_mask(symbols: &dyn SymbolSource) -> StackUsageMask {
     vec![false; (symbols.stack_count() as usize).max(1)]
 }
 

@@ -28,7 +28,7 @@ use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, boxed, yield_to_other_ta
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{PartitionDataToRead, READ_AHEAD_BYTES_MAX, ReadAheadGuard, SampleReadMode};
+pub use self::ahead::{PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleReadMode};
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
@@ -185,7 +185,7 @@ impl BlockReader {
     /// Sets the size in bytes of the cache for decoded samples, which helps a reader that serves many queries.
     ///
     /// The cache has two parts. The first takes up to three quarters, and holds either all samples of a profile type in a partition or
-    /// none. The second holds the individual profiles and precomputed sums that [`read_summed_samples`](Self::read_summed_samples) has read
+    /// none. The second holds the individual profiles and precomputed sums that [`read_samples_using_rollups`](Self::read_samples_using_rollups) has read
     /// most recently.
     #[must_use]
     pub fn with_sample_cache(self, bytes_max: usize) -> Self {

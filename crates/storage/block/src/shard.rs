@@ -34,20 +34,20 @@ impl TryFrom<StoredShard> for Shard {
 impl Shard {
     /// The shard of all services.
     pub const ALL_SERVICES: Self = Self { bits: 0, index: 0 };
-    /// Maximum length of a shard's hash prefix in bits. A tenant has at most `2^BITS_MAX` shards.
-    pub const BITS_MAX: u8 = 16;
+    /// Maximum length of a shard's hash prefix in bits. A tenant has at most `2^PREFIX_BITS_MAX` shards.
+    pub const PREFIX_BITS_MAX: u8 = 16;
 
     /// Creates the shard of the services whose name hash begins with a prefix. The prefix has the length `prefix_bits` and the value
-    /// `prefix_value`. Returns `None` if the value does not fit in that length, or if the length exceeds [`BITS_MAX`](Self::BITS_MAX).
+    /// `prefix_value`. Returns `None` if the value does not fit in that length, or if the length exceeds [`PREFIX_BITS_MAX`](Self::PREFIX_BITS_MAX).
     pub fn new(prefix_bits: u8, prefix_value: u32) -> Option<Self> {
-        (prefix_bits <= Self::BITS_MAX && prefix_value >> prefix_bits == 0)
+        (prefix_bits <= Self::PREFIX_BITS_MAX && prefix_value >> prefix_bits == 0)
             .then_some(Self { bits: prefix_bits, index: prefix_value })
     }
 
     /// Returns the smallest shard that contains a service. The hash function is part of the stored format and must not
     /// change.
     pub fn for_service(name: &str) -> Self {
-        Self { bits: Self::BITS_MAX, index: (xxh3_64(name.as_bytes()) >> (64 - Self::BITS_MAX)) as u32 }
+        Self { bits: Self::PREFIX_BITS_MAX, index: (xxh3_64(name.as_bytes()) >> (64 - Self::PREFIX_BITS_MAX)) as u32 }
     }
 
     /// Returns the length of the hash prefix in bits.
@@ -80,10 +80,10 @@ impl Shard {
         (1..=self.bits).map(move |up| Self { bits: self.bits - up, index: self.index >> up })
     }
 
-    /// Splits the shard into `2^extra_bits` smaller shards, or into as many as [`BITS_MAX`](Self::BITS_MAX) allows. They are in ascending
+    /// Splits the shard into `2^extra_bits` smaller shards, or into as many as [`PREFIX_BITS_MAX`](Self::PREFIX_BITS_MAX) allows. They are in ascending
     /// order.
     pub fn split(self, extra_bits: u8) -> impl Iterator<Item = Self> {
-        let extra_bits = extra_bits.min(Self::BITS_MAX - self.bits);
+        let extra_bits = extra_bits.min(Self::PREFIX_BITS_MAX - self.bits);
         (0..1_u32 << extra_bits)
             .map(move |low| Self { bits: self.bits + extra_bits, index: self.index << extra_bits | low })
     }

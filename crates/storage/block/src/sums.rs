@@ -122,7 +122,7 @@ pub struct PartitionTotalsPlans {
 
 impl ProfileTotalsReadPlan {
     /// Creates a plan that uses no precomputed totals, and reads the individual profiles of the whole time range.
-    pub fn without_precomputed_sums() -> Self {
+    pub fn raw_profiles_only() -> Self {
         Self { sections: Vec::new(), gaps: vec![(i64::MIN, i64::MAX)] }
     }
 }
@@ -208,7 +208,7 @@ impl BucketedTimeRange {
             Some(_) => plan(&[ProfileTotalsSectionKind::Unpooled]),
             None => plan(&[ProfileTotalsSectionKind::Unpooled, ProfileTotalsSectionKind::Pooled]),
         };
-        let other_series = others.unwrap_or_else(ProfileTotalsReadPlan::without_precomputed_sums);
+        let other_series = others.unwrap_or_else(ProfileTotalsReadPlan::raw_profiles_only);
         PartitionTotalsPlans { pools, other_series }
     }
 }

@@ -32,19 +32,19 @@ use self::service_rollups::ServiceRollups;
 pub use self::spool::UPLOAD_PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
-use crate::partition::StackUsageMask;
 use crate::meta::{
     BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION,
     PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
 };
 use crate::partition::PartitionStream;
+use crate::partition::StackUsageMask;
 use crate::shard::Shard;
 use crate::sums::PROFILES_MIN_FOR_PRECOMPUTED_SUMS;
 use crate::table::{TABLES, Table};
 
 /// The metadata of a block that cannot be derived from its rows.
 #[derive(Clone, Debug)]
-pub struct BlockIdAndOrigin {
+pub struct BlockProvenance {
     /// Id of the block.
     pub ulid: Ulid,
     /// The tenant that owns the block.
@@ -122,7 +122,7 @@ pub const PARTITIONS_MAX: usize = 65_535;
 /// Encodes a block. This is CPU-bound, so do not call it on an async thread. Partitions are consumed one at a time, so the caller can build
 /// them lazily. A block has at most [`PARTITIONS_MAX`] partitions, with fewer than 2³² samples each.
 pub fn write_block<'a>(
-    identity: BlockIdAndOrigin,
+    identity: BlockProvenance,
     partitions: impl Iterator<Item = impl Into<PartitionStream<'a>>>,
 ) -> Result<FinishedBlock, WriteError> {
     let mut writer = BlockWriter::new(identity.ulid)?;
@@ -166,7 +166,7 @@ pub struct UploadPart {
 }
 
 /// A partition whose symbols have been written, and to which series can be added.
-pub struct OpenPartition {
+pub struct PartitionInProgress {
     rows: SeriesWriter,
     /// Maps each stack id of the input symbols to its row in the table `stacks`.
     new_stacks: Vec<u32>,
@@ -176,9 +176,9 @@ pub struct OpenPartition {
     native_build_ids: Vec<String>,
 }
 
-impl std::fmt::Debug for OpenPartition {
+impl std::fmt::Debug for PartitionInProgress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("OpenPartition").field("types", &self.types).finish_non_exhaustive()
+        f.debug_struct("PartitionInProgress").field("types", &self.types).finish_non_exhaustive()
     }
 }
 
@@ -207,7 +207,7 @@ impl BlockWriter {
     /// Makes the writer also precompute the sums of each series over 6 hours and over a day, and the [sums over whole
     /// services](crate::sums). A release that supports only block version 1 treats such long intervals as damage.
     #[must_use]
-    pub fn with_multi_hour_sample_sums(self) -> Self {
+    pub fn with_long_rollups(self) -> Self {
         Self { with_long_rollups: true, ..self }
     }
 
@@ -257,7 +257,7 @@ impl BlockWriter {
         symbols: &dyn SymbolSource,
         used_stacks: StackUsageMask,
         sample_count: u64,
-    ) -> Result<OpenPartition, WriteError> {
+    ) -> Result<PartitionInProgress, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
         if self.partitions.len() >= PARTITIONS_MAX {
             return Err(too_large("more than 65,535 partitions"));
@@ -276,11 +276,11 @@ impl BlockWriter {
         rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(sample_count));
         let native_build_ids = used.native_build_ids();
         let types = BTreeSet::new();
-        Ok(OpenPartition { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
+        Ok(PartitionInProgress { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
     }
 
     /// Adds the next series to a partition. Series must be added in the order of their labels.
-    pub fn write_series(&mut self, open: &mut OpenPartition, series: RowsOfOneSeries) -> Result<(), WriteError> {
+    pub fn write_series(&mut self, open: &mut PartitionInProgress, series: RowsOfOneSeries) -> Result<(), WriteError> {
         open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
         let mut failed = Ok(());
@@ -293,8 +293,8 @@ impl BlockWriter {
     }
 
     /// Finishes a partition by writing its profiles, series and sums. Call this before beginning the next partition.
-    pub fn end_partition(&mut self, open: OpenPartition) -> Result<(), WriteError> {
-        let OpenPartition { rows, types, first_rows, native_build_ids, .. } = open;
+    pub fn end_partition(&mut self, open: PartitionInProgress) -> Result<(), WriteError> {
+        let PartitionInProgress { rows, types, first_rows, native_build_ids, .. } = open;
         let meta = self.write_rows(rows, types)?;
         for table in self.tables.iter().map(TableWriter::table).collect::<Vec<_>>() {
             self.on_table(table, TableWriter::end_partition)?;
@@ -394,7 +394,7 @@ impl BlockWriter {
     }
 
     /// Finishes all files. `identity` must have the id that was passed to [`new`](Self::new).
-    pub fn finish(self, identity: BlockIdAndOrigin) -> Result<FinishedBlock, WriteError> {
+    pub fn finish(self, identity: BlockProvenance) -> Result<FinishedBlock, WriteError> {
         self.finish_with_shard(identity, None)
     }
 
@@ -402,7 +402,7 @@ impl BlockWriter {
     /// has at least format version 2, so releases that do not support shards refuse to read it.
     pub fn finish_with_shard(
         self,
-        identity: BlockIdAndOrigin,
+        identity: BlockProvenance,
         shard: Option<ShardMetadata>,
     ) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();

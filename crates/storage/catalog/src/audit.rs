@@ -26,7 +26,7 @@ use flamelake_model::TenantId;
 use futures::future::BoxFuture;
 
 use self::classify::AuditInput;
-pub use self::classify::ReasonToKeepUnlistedBlock;
+pub use self::classify::OrphanBlockKeepReason;
 pub(crate) use self::classify::{Audit, GarbageReason};
 use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{is_non_final_block_of_flush, share_rows};

@@ -75,7 +75,7 @@ impl Damage {
 impl CatalogStore {
     pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<CatalogListing, CatalogError> {
         let entries = self.inner.bucket.list(&keys::catalog_folder(tenant)).await?;
-        self.inner.store_time.observe_listing(&entries);
+        self.inner.store_time.update_from_modification_times(&entries);
         Ok(CatalogListing::from_entries(tenant, entries))
     }
 

@@ -22,7 +22,7 @@ impl CatalogStore {
 
     /// Whether `version` is still stored. If the newest known version is missing, the catalog was lost or replaced with
     /// an older copy.
-    pub async fn has_version(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
+    pub async fn is_version_stored(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         let bucket = &self.inner.bucket;
         // Also look for a checkpoint, because the version that a repair creates has a checkpoint but no commit.
         Ok(bucket.get_object_metadata(&keys::commit(tenant, version)).await?.is_some()

@@ -11,7 +11,7 @@ use flamelake_runtime::boxed;
 use crate::audit::ChainHealth;
 use crate::chain::{Chain, ChainObject, CommitIds};
 use crate::ranges::RowSet;
-use crate::{CatalogError, CatalogState, CatalogStore, ReasonToKeepUnlistedBlock, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, OrphanBlockKeepReason, keys};
 
 /// An upper bound on the number of commits between two backups. If the version has increased by more, the catalog was
 /// repaired, because a repair skips many versions.
@@ -48,14 +48,14 @@ pub struct RepairPreview {
     /// The catalog state that a server would use after repairing any damage.
     pub state: CatalogState,
     /// The blocks that the server would neither add to the catalog nor delete, each with the reason.
-    pub kept_outside_catalog: BTreeMap<Ulid, ReasonToKeepUnlistedBlock>,
+    pub kept_outside_catalog: BTreeMap<Ulid, OrphanBlockKeepReason>,
 }
 
 impl CatalogStore {
     /// Returns the catalog state that a server would use after repairing any damage. Also returns the blocks that the server would neither
     /// list nor delete, so that an operator can inspect them. Nothing is written to the bucket.
     #[boxed]
-    pub async fn preview_repaired_state(&self, tenant: &TenantId) -> Result<RepairPreview, CatalogError> {
+    pub async fn preview_repair(&self, tenant: &TenantId) -> Result<RepairPreview, CatalogError> {
         for _ in 0..ATTEMPTS_MAX {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
@@ -83,14 +83,14 @@ impl CatalogStore {
     /// Checks whether the catalog `state` has accidentally lost rows that its backup copy, `backup_state`, has. If that seems so, returns
     /// the reason. `log_has_tenant_rows` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
-    pub async fn find_mismatch_with_backup(
+    pub async fn detect_loss_since_backup(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         backup_state: &CatalogState,
         log_has_tenant_rows: &(dyn Fn(&WriteAheadLogName) -> bool + Sync),
     ) -> Result<Option<BackupMismatch>, CatalogError> {
-        let found = state.mismatch_with_backup_state(backup_state, log_has_tenant_rows);
+        let found = state.suspected_loss_since_backup(backup_state, log_has_tenant_rows);
         if found == Some(BackupMismatch::Unrelated) && self.may_have_dropped_logs(tenant, state, backup_state).await? {
             return Ok(None);
         }
@@ -164,9 +164,9 @@ impl CatalogState {
         replacement.into_iter().for_each(|meta| self.insert(meta));
     }
 
-    /// Like [`CatalogStore::find_mismatch_with_backup`], but compares only the two states and reads no commits. It can therefore also
+    /// Like [`CatalogStore::detect_loss_since_backup`], but compares only the two states and reads no commits. It can therefore also
     /// report a tenant whose old rows have all expired or been deleted.
-    pub fn mismatch_with_backup_state(
+    pub fn suspected_loss_since_backup(
         &self,
         backup_state: &Self,
         log_has_tenant_rows: &dyn Fn(&WriteAheadLogName) -> bool,

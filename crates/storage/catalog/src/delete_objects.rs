@@ -14,7 +14,7 @@ use crate::commit::check_format;
 use crate::ranges::is_non_final_block_of_flush;
 
 /// The format version of the objects that record a delete.
-pub const DELETE_FORMAT_VERSION: u32 = 1;
+pub const DELETION_RECORD_FORMAT_VERSION: u32 = 1;
 /// Name of the object that holds the [`StoredDeleteRequest`].
 pub const DELETE_REQUEST_FILE_NAME: &str = "request.json";
 /// Name of the object that holds the [`LogPositionsAtDeleteStart`], the positions in the write-ahead logs up to which a delete request applies.
@@ -61,7 +61,7 @@ impl StoredDeleteRequest {
         let range = predicate.range;
         let profile_type = predicate.profile_type.clone();
         Self {
-            format: DELETE_FORMAT_VERSION,
+            format: DELETION_RECORD_FORMAT_VERSION,
             id,
             at_ms: accepted_at_ms,
             selector,
@@ -95,7 +95,7 @@ impl LogPositionsAtDeleteStart {
     /// that is stored in blocks, according to the catalog at `catalog_version`.
     pub fn new(recorded_at_ms: i64, catalog_version: u64, last_segment_by_log: BTreeMap<String, u64>) -> Self {
         Self {
-            format: DELETE_FORMAT_VERSION,
+            format: DELETION_RECORD_FORMAT_VERSION,
             at_ms: recorded_at_ms,
             version: catalog_version,
             logs: last_segment_by_log,
@@ -104,7 +104,7 @@ impl LogPositionsAtDeleteStart {
 
     /// Whether a block with these ranges of write-ahead logs may contain rows that were pushed before the delete began. This is assumed for
     /// a block without log ranges.
-    pub fn has_any_rows_before_cutoff(&self, block_log_ranges: &[WriteAheadLogRange]) -> bool {
+    pub fn may_cover_any_rows(&self, block_log_ranges: &[WriteAheadLogRange]) -> bool {
         // Compare with the start of each range. A block from an older release can have rows from both before and after the delete request
         // began. Such a block must match too, because its earlier rows must be deleted.
         let starts_before =
@@ -123,7 +123,7 @@ impl LogPositionsAtDeleteStart {
     /// delete has removed its rows from the old ones. Any rows that still match were therefore pushed later, and must stay.
     pub(crate) fn applies_to(&self, meta: &BlockMeta) -> bool {
         if meta.level == 0 {
-            self.has_any_rows_before_cutoff(&meta.log_ranges)
+            self.may_cover_any_rows(&meta.log_ranges)
         } else {
             self.were_all_rows_pushed_earlier(&meta.log_ranges)
         }
@@ -153,7 +153,7 @@ impl BlockEmptiedByDelete {
         // the others look deleted too. So record them only for the last block of a flush.
         let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
-        let format = if is_plain { DELETE_FORMAT_VERSION } else { block.version };
+        let format = if is_plain { DELETION_RECORD_FORMAT_VERSION } else { block.version };
         Self { format, block: block.ulid, result: unused_replacement_id, log_ranges, shard: block.shard }
     }
 
@@ -176,7 +176,7 @@ pub struct DeleteUndoRecord {
 impl DeleteUndoRecord {
     /// Creates a record in the current format. Both times are in Unix milliseconds.
     pub fn new(undone_at_ms: i64, restored_snapshot_at_ms: i64) -> Self {
-        Self { format: DELETE_FORMAT_VERSION, at_ms: undone_at_ms, snapshot_at_ms: restored_snapshot_at_ms }
+        Self { format: DELETION_RECORD_FORMAT_VERSION, at_ms: undone_at_ms, snapshot_at_ms: restored_snapshot_at_ms }
     }
 }
 
@@ -198,9 +198,9 @@ pub fn decode_delete_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Stri
         );
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    if format != DELETE_FORMAT_VERSION {
+    if format != DELETION_RECORD_FORMAT_VERSION {
         return Err(format!(
-            "the record of a delete request has format {format}, but this release reads only format {DELETE_FORMAT_VERSION}"
+            "the record of a delete request has format {format}, but this release reads only format {DELETION_RECORD_FORMAT_VERSION}"
         ));
     }
     serde_json::from_slice(bytes).map_err(|error| error.to_string())

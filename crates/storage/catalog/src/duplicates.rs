@@ -11,7 +11,7 @@ use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TenantId, TimestampNs};
 
-use crate::audit::{Audit, GarbageReason, ReasonToKeepUnlistedBlock};
+use crate::audit::{Audit, GarbageReason, OrphanBlockKeepReason};
 use crate::{CatalogError, CatalogStore};
 
 /// A set of profile ids.
@@ -35,8 +35,8 @@ impl CatalogStore {
             }
             let reason = match Box::pin(self.is_held(tenant, &meta, &live_blocks)).await {
                 Ok(true) => continue,
-                Ok(false) => ReasonToKeepUnlistedBlock::PartlyHeld,
-                Err(error) => ReasonToKeepUnlistedBlock::NotComparable(CatalogError::message_if_permanent(error)?),
+                Ok(false) => OrphanBlockKeepReason::PartlyHeld,
+                Err(error) => OrphanBlockKeepReason::NotComparable(CatalogError::message_if_permanent(error)?),
             };
             debug_assert_eq!(audit.garbage.get(&meta.ulid), Some(&GarbageReason::Duplicate));
             audit.garbage.remove(&meta.ulid);

@@ -52,7 +52,7 @@ impl<'a> ServiceNamesInSelector<'a> {
 
     /// Whether the block may contain one of the services. This checks the block's shard (the range of service hashes that it holds) and its
     /// Bloom filter of service names.
-    pub fn may_be_in_block(&self, meta: &BlockMeta) -> bool {
+    pub fn any_may_be_in_block(&self, meta: &BlockMeta) -> bool {
         let may_hold = |(name, shard): &(&str, Shard)| {
             meta.shard.contains(*shard)
                 && meta.summary.as_ref().is_none_or(|summary| summary.filter.may_have_service(name))

@@ -56,7 +56,7 @@ mod metrics;
 #[cfg(test)]
 mod fuzz;
 
-pub use audit::ReasonToKeepUnlistedBlock;
+pub use audit::OrphanBlockKeepReason;
 pub use commit::{CATALOG_FORMAT_MAX, CATALOG_FORMAT_WITH_SHARDS, Commit, RemovalReason, StoredCommit};
 pub use config::CatalogConfig;
 pub use copy::{BackupMismatch, RepairPreview, WriteAheadLogName};
@@ -66,7 +66,7 @@ pub use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange};
 pub use flamelake_block::shard::Shard;
 pub use grace::{CleanupOnset, CleanupReason, GracePeriodProgress};
 pub use marks::{IngestersToQuery, UnflushedRowsMarker};
-pub use partition_list_cache::{PartitionList, PartitionSummaryForQueryPlanning, ServiceWithProfileTypes};
+pub use partition_list_cache::{PartitionList, PartitionSummary, ServiceWithProfileTypes};
 pub use predicate::{DeleteMatch, DeletePredicate};
 pub use ranges::is_non_final_block_of_flush;
 pub use repair::CatalogVerification;
@@ -75,5 +75,5 @@ pub use state::{LogName, SegmentNumber};
 pub use store::CatalogFormatVersion;
 pub use store::CatalogStore;
 pub use sweep::GarbageCollectionReport;
-pub use watermarks::RESTORE_LOG_PREFIX;
+pub use watermarks::BACKUP_RESTORE_LOG_NAME_PREFIX;
 pub use write::CatalogCommitOutcome;

@@ -50,10 +50,7 @@ impl CatalogStore {
     /// Like [`load`](Self::load), but skips the periodic listing of the catalog's objects, and so does not notice if commits have
     /// disappeared from the bucket. Use it for polling, where listings would cause most of the cost.
     #[boxed]
-    pub async fn load_without_detecting_lost_commits(
-        &self,
-        tenant: &TenantId,
-    ) -> Result<Arc<CatalogState>, CatalogError> {
+    pub async fn load_without_periodic_listing(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
     }
 
@@ -61,7 +58,7 @@ impl CatalogStore {
     /// detects a lost catalog. The catalog's objects are listed only if the check fails or the state must be loaded in full.
     #[boxed]
     pub async fn load_and_verify_last_commit(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.load_without_detecting_lost_commits(tenant).await?;
+        let state = self.load_without_periodic_listing(tenant).await?;
         let is_stored = match self.read_chain_object(tenant, state.version).await? {
             ChainObject::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
             ChainObject::Absent => {

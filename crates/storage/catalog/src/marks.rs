@@ -63,7 +63,7 @@ impl fmt::Display for UnflushedRowsMarker {
 
 impl Commit {
     /// Creates a commit that adds `markers_to_add`, removes `markers_to_remove`, and changes no blocks.
-    pub fn for_markers_of_unflushed_rows(
+    pub fn from_marker_changes(
         markers_to_add: &[UnflushedRowsMarker],
         markers_to_remove: &[UnflushedRowsMarker],
     ) -> Self {
@@ -92,13 +92,13 @@ impl CatalogState {
 impl CatalogStore {
     /// Generates a new [`UnflushedRowsMarker`], which says that the write-ahead log `log_name` may hold unflushed rows. It takes effect only
     /// once a commit has added it to the catalog.
-    pub fn new_unflushed_log_marker(&self, log_name: &str) -> UnflushedRowsMarker {
+    pub fn generate_unflushed_rows_marker(&self, log_name: &str) -> UnflushedRowsMarker {
         UnflushedRowsMarker { log: log_name.to_owned(), id: self.new_id() }
     }
 
     /// Generates an [`UnflushedRowsMarker`] which says that any write-ahead log may hold unflushed rows. A catalog repair replaces all
     /// existing markers with this one, because it cannot know which logs hold such rows.
     pub(crate) fn new_mark_for_all_logs(&self) -> UnflushedRowsMarker {
-        self.new_unflushed_log_marker(ANY_LOG)
+        self.generate_unflushed_rows_marker(ANY_LOG)
     }
 }

@@ -20,11 +20,11 @@ const OVERHEAD_BYTES: usize = 128;
 const FULL_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The partitions of a block. A partition is the part of a block that holds the data of one service.
-pub type PartitionList = Arc<[PartitionSummaryForQueryPlanning]>;
+pub type PartitionList = Arc<[PartitionSummary]>;
 
 /// The metadata of one partition that is needed to plan a query.
 #[derive(Clone, Debug)]
-pub struct PartitionSummaryForQueryPlanning {
+pub struct PartitionSummary {
     /// The partition's service. Cached lists share one allocation for equal services.
     pub service: Arc<ServiceWithProfileTypes>,
     /// Time of the earliest profile, in nanoseconds.
@@ -92,7 +92,7 @@ impl PartitionListCache {
                 service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
             } = part;
             let service = self.share(ServiceWithProfileTypes { name, profile_types }, has_room);
-            PartitionSummaryForQueryPlanning { service, min_time_ns, max_time_ns, profiles, samples }
+            PartitionSummary { service, min_time_ns, max_time_ns, profiles, samples }
         };
         let partition_list: PartitionList = parts.into_iter().map(entry).collect();
         if has_room && self.partition_lists.insert((tenant.clone(), block), Arc::clone(&partition_list)).is_none() {

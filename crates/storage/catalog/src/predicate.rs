@@ -59,7 +59,7 @@ impl DeletePredicate {
     /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
     /// match.
     pub fn time_range_to_delete(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
-        let range = (self.labels_missing_to_decide_match(block, labels) == DeleteMatch::Yes).then_some(self.range)?;
+        let range = (self.match_series(block, labels) == DeleteMatch::Yes).then_some(self.range)?;
         if hourly::is_series_of_hourly_sums(labels) { self.whole_hours() } else { Some(range) }
     }
 
@@ -72,7 +72,7 @@ impl DeletePredicate {
     }
 
     /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums.
-    pub fn labels_missing_to_decide_match(&self, block: &BlockMeta, labels: &Labels) -> DeleteMatch<'_> {
+    pub fn match_series(&self, block: &BlockMeta, labels: &Labels) -> DeleteMatch<'_> {
         // A profile without samples is stored with a special label that marks it as empty. Restore its normal labels, including the profile
         // type, so that the delete matches such profiles too.
         let labels = empty_profile::restore_profile_type_label(labels);
@@ -96,7 +96,7 @@ impl DeletePredicate {
     pub fn may_match(&self, meta: &BlockMeta) -> bool {
         if meta.summary.is_some() {
             return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
-                && ServiceNamesInSelector::from_selector(&self.selector).may_be_in_block(meta);
+                && ServiceNamesInSelector::from_selector(&self.selector).any_may_be_in_block(meta);
         }
         meta.partitions.iter().any(|part| {
             self.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))

@@ -17,7 +17,7 @@ use flamelake_runtime::boxed;
 use futures::future::BoxFuture;
 use tracing::{error, warn};
 
-use crate::audit::{Audit, ChainHealth, ReasonToKeepUnlistedBlock};
+use crate::audit::{Audit, ChainHealth, OrphanBlockKeepReason};
 use crate::cache::ConfirmedState;
 use crate::chain::{Chain, CommitIds, Damage};
 use crate::commit::Seal;
@@ -60,7 +60,7 @@ pub struct CatalogVerification {
     /// Blocks that the catalog lists for queries, but that have missing files.
     pub incomplete: Vec<Ulid>,
     /// Blocks that queries do not read, but that are not safe to delete either. Each comes with the reason.
-    pub kept: BTreeMap<Ulid, ReasonToKeepUnlistedBlock>,
+    pub kept: BTreeMap<Ulid, OrphanBlockKeepReason>,
 }
 
 impl CatalogStore {
@@ -91,7 +91,7 @@ impl CatalogStore {
     /// Returns the fully uploaded blocks that `state` does not list, and whose rows are in none of the blocks that queries read. Either
     /// their flush has not committed yet, or their commit was lost. If `state` lists every stored block, this takes a single request.
     #[boxed]
-    pub async fn uncommitted_blocks(
+    pub async fn list_uncommitted_uploads(
         &self,
         tenant: &TenantId,
         state: &CatalogState,

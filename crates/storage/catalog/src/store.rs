@@ -71,7 +71,7 @@ impl CatalogStore {
     /// `version_supported_by_cluster` returns the highest format that all processes of the cluster can read. It returns `None` while
     /// the list of processes may be incomplete. `on_newer_version_seen` is called whenever a catalog has a higher format than seen before.
     #[must_use]
-    pub fn with_callbacks_for_format_upgrades(
+    pub fn with_format_negotiation(
         self,
         version_supported_by_cluster: impl Fn() -> Option<CatalogFormatVersion> + Send + Sync + 'static,
         on_newer_version_seen: impl Fn(CatalogFormatVersion) + Send + Sync + 'static,
@@ -108,13 +108,13 @@ impl CatalogStore {
 
     /// Returns the highest storage format to which catalogs may be upgraded now. A format is allowed once all processes of the cluster have
     /// been able to read it for `catalog.upgrade-delay`. Call this regularly, because that delay is measured between calls.
-    pub fn max_allowed_catalog_format(&self) -> CatalogFormatVersion {
+    pub fn max_writable_format_version(&self) -> CatalogFormatVersion {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 
     /// Records that an earlier process has left a write-ahead log. The installation then does not count as new, even if the bucket is
     /// empty. This matters because only a new installation may use the newest catalog format without a delay.
-    pub fn record_existing_write_ahead_log(&self) {
+    pub fn mark_installation_as_existing(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
 

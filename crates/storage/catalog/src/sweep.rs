@@ -99,7 +99,7 @@ impl CatalogStore {
     ///
     /// This is safe only on a single server. In a cluster, a suspended process could wake up and still use an old catalog state.
     #[boxed]
-    pub async fn delete_removed_blocks_now(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn delete_obsolete_block_files_now(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         let (state, audit) = self.audit_newest(tenant).await?;
         let may_go = |block: &Ulid| {
             matches!(state.removal_reason(*block), RemovalReason::Merged | RemovalReason::Expired)

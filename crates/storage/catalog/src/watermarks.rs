@@ -10,7 +10,7 @@ use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
 /// The name prefix of the placeholder write-ahead logs that a restore from a backup records as the origin of its blocks. No real log has
 /// such a name, because ingester names cannot contain `@`.
-pub const RESTORE_LOG_PREFIX: &str = "@restore";
+pub const BACKUP_RESTORE_LOG_NAME_PREFIX: &str = "@restore";
 
 impl CatalogStore {
     /// Removes the catalog's record of the last flushed segment for the write-ahead logs of ingesters that are not in
@@ -22,7 +22,7 @@ impl CatalogStore {
     ///
     /// `retention_cutoff_ms` is the Unix time in milliseconds before which rows have expired. If a delete request has emptied one of the
     /// log's blocks after that time, the record stays, so that a replay cannot bring back deleted rows.
-    pub async fn forget_departed_ingesters(
+    pub async fn prune_departed_ingester_watermarks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
@@ -33,7 +33,7 @@ impl CatalogStore {
         logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !cluster_member_names.contains(ingester)));
         // Keep the placeholder logs of restores from a backup. A restore is never in the list of cluster members, even while it is running.
         // Its next commit would fail if the catalog forgot the last flushed segment of its log now.
-        logs.retain(|log| !log.starts_with(RESTORE_LOG_PREFIX));
+        logs.retain(|log| !log.starts_with(BACKUP_RESTORE_LOG_NAME_PREFIX));
         for range in state.blocks.values().flat_map(|meta| &meta.log_ranges).chain(&state.lost) {
             logs.remove(range.log.as_str());
         }

@@ -84,7 +84,7 @@ impl CatalogStore {
     }
 
     /// Permanently upgrades a tenant's catalog to format 2, which supports splitting the tenant's blocks by service. Call this only while
-    /// [`max_allowed_catalog_format`](Self::max_allowed_catalog_format) is at least 2.
+    /// [`max_writable_format_version`](Self::max_writable_format_version) is at least 2.
     #[boxed]
     pub async fn upgrade_catalog_to_format_2(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
@@ -92,8 +92,8 @@ impl CatalogStore {
     }
 
     /// Whether `catalog.format-max` allows the format that
-    /// [`lock_out_retention_unaware_releases`](Self::lock_out_retention_unaware_releases) needs.
-    pub fn is_retention_protection_allowed(&self) -> bool {
+    /// [`upgrade_format_for_custom_retention`](Self::upgrade_format_for_custom_retention) needs.
+    pub fn format_limit_allows_custom_retention(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
 
@@ -102,7 +102,7 @@ impl CatalogStore {
     ///
     /// Every commit does this too, so only tenants without new commits need the call.
     #[boxed]
-    pub async fn lock_out_retention_unaware_releases(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn upgrade_format_for_custom_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
             self.upgrade_catalog_to_format_2(tenant).await?;
         }

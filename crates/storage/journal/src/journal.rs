@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
 use crate::segment::BODY_BYTES_MAX;
-use crate::{JournalConfig, JournalEntry, JournalError, StoredLogReader};
+use crate::{JournalConfig, JournalEntry, JournalError, ReplayableLogHandle};
 use uncovered::UncoveredBytes;
 
 /// Queued bytes are counted in semaphore permits of this size.
@@ -53,13 +53,13 @@ pub struct LogPosition {
     pub segment_number: SegmentNumber,
 }
 
-/// A value that is passed to [`DurableEntrySink::apply`] together with an entry. It stays in memory and is never written to the
+/// A value that is passed to [`CommittedEntryListener::apply`] together with an entry. It stays in memory and is never written to the
 /// log.
 pub type DecodedEntryPayload = Box<dyn std::any::Any + Send + Sync>;
 
 /// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
 /// memory).
-pub trait DurableEntrySink: Send + Sync + 'static {
+pub trait CommittedEntryListener: Send + Sync + 'static {
     /// Called when a new write-ahead log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment
     /// numbers start again.
     ///
@@ -112,14 +112,14 @@ struct Shared {
     ended: Mutex<Vec<(LogId, u64)>>,
     durable: AtomicU64,
     uncovered: Mutex<UncoveredBytes>,
-    late: Mutex<Option<SegmentPossiblyMissedByTakeover>>,
+    late: Mutex<Option<UnconfirmedSegment>>,
     failed: watch::Sender<Option<JournalError>>,
 }
 
 /// A segment whose put succeeded, but too late to be trusted. Meanwhile, another process may have taken over the log, flushed it and
 /// deleted it without seeing this segment. Its rows are then not known to be safe, so its pushes have failed with [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
-pub struct SegmentPossiblyMissedByTakeover {
+pub struct UnconfirmedSegment {
     /// Number of the segment.
     pub seq: SegmentNumber,
     /// The segment's entries, in order.
@@ -140,7 +140,7 @@ impl Journal {
         store: Arc<dyn LogStore>,
         ingester_name: &str,
         config: JournalConfig,
-        sink: Arc<dyn DurableEntrySink>,
+        sink: Arc<dyn CommittedEntryListener>,
     ) -> Result<Self, JournalError> {
         if !is_ingester_name(ingester_name) {
             let reason = format!("invalid ingester name {ingester_name:?}: use letters, digits, '-', '_' and '.'");
@@ -163,7 +163,7 @@ impl Journal {
         Ok(Self::run(shared, sink))
     }
 
-    fn run(shared: Arc<Shared>, apply: Arc<dyn DurableEntrySink>) -> Self {
+    fn run(shared: Arc<Shared>, apply: Arc<dyn CommittedEntryListener>) -> Self {
         let stop = CancellationToken::new();
         let entries = usize::try_from(shared.config.queue_entries).unwrap_or(usize::MAX).clamp(1, 1 << 20);
         let permits = shared.config.queue_bytes.as_usize() / PERMIT_BYTES;
@@ -196,7 +196,7 @@ impl Journal {
         self.append_with_decoded_payload(entry, None).await
     }
 
-    /// Like [`append`](Self::append). `payload_for_sink` is passed to [`DurableEntrySink::apply`] with the entry, or dropped if
+    /// Like [`append`](Self::append). `payload_for_sink` is passed to [`CommittedEntryListener::apply`] with the entry, or dropped if
     /// the entry is not applied.
     pub async fn append_with_decoded_payload(
         &self,
@@ -302,7 +302,7 @@ impl Journal {
         // Delete the finished log now only if it is on a disk. In a bucket, a suspended process may still try to write to the log, so the
         // deletion waits until the ingester's next start.
         if self.shared.store.can_restart_epoch() {
-            StoredLogReader::open(&self.shared.store, id.clone()).await?.try_purge().await?;
+            ReplayableLogHandle::open(&self.shared.store, id.clone()).await?.try_delete().await?;
             tracing::info!(
                 log = log_name,
                 last,
@@ -329,9 +329,9 @@ impl Journal {
         }
     }
 
-    /// Returns the last segment if its put succeeded too late to be trusted (see [`SegmentPossiblyMissedByTakeover`]). The result is final after
+    /// Returns the last segment if its put succeeded too late to be trusted (see [`UnconfirmedSegment`]). The result is final after
     /// [`close`](Self::close).
-    pub fn segment_possibly_missed_by_takeover(&self) -> Option<SegmentPossiblyMissedByTakeover> {
+    pub fn unconfirmed_segment(&self) -> Option<UnconfirmedSegment> {
         self.shared.late.lock().clone()
     }
 

@@ -7,10 +7,10 @@
 //! - [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
 //!   `test-suite`) checks both.
 //! - [`Journal`] appends to the current log, and groups concurrent pushes into one write.
-//! - [`StoredLogReader`] replays the log of an earlier run.
+//! - [`ReplayableLogHandle`] replays the log of an earlier run.
 //!
 //! The crate knows nothing about the ingester's memory, blocks or catalogs, and treats profiles as opaque bytes. It delivers durable
-//! entries through [`DurableEntrySink`]. It learns which segments are stored in blocks through [`Journal::delete_flushed_segments`].
+//! entries through [`CommittedEntryListener`]. It learns which segments are stored in blocks through [`Journal::delete_flushed_segments`].
 
 mod config;
 mod error;
@@ -26,16 +26,16 @@ mod combined;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
-pub use combined::CombinedLogStore;
+pub use combined::FallbackLogStore;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{DecodedEntryPayload, DurableEntrySink, Journal, SegmentPossiblyMissedByTakeover};
+pub use journal::{CommittedEntryListener, DecodedEntryPayload, Journal, UnconfirmedSegment};
 pub use journal::{LogName, LogPosition, SegmentNumber};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::BucketLogStore;
 pub use old_epoch::LogDeletionOutcome;
-pub use old_epoch::{SegmentStream, StoredLogReader, open_replayable_logs};
+pub use old_epoch::{ReplayableLogHandle, SegmentStream, open_replayable_logs};
 pub use open::{log_folder, open_log_store};
 pub use segment::{JournalEntry, LogSegmentDecodeError, WriteAheadLogSegment};

@@ -152,7 +152,7 @@ impl Shared {
         after: Option<&str>,
     ) -> Result<Vec<(u64, StoredObjectMetadata)>, JournalError> {
         let entries = self.bucket.list_after(&folder_of(log), after).await?;
-        self.store_time.observe_listing(&entries);
+        self.store_time.update_from_modification_times(&entries);
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 

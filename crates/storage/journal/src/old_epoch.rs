@@ -20,16 +20,16 @@ pub enum LogDeletionOutcome {
 
 /// A stored write-ahead log that is opened for reading, usually that of an earlier run of an ingester. After
 /// [`seal`](Self::seal), no process can append to it.
-pub struct StoredLogReader {
+pub struct ReplayableLogHandle {
     id: LogId,
     log: Box<dyn ReplayableLog>,
     clock: SharedClock,
     metrics: JournalMetrics,
 }
 
-impl std::fmt::Debug for StoredLogReader {
+impl std::fmt::Debug for ReplayableLogHandle {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "StoredLogReader({})", self.id.name())
+        write!(f, "ReplayableLogHandle({})", self.id.name())
     }
 }
 
@@ -39,18 +39,18 @@ pub async fn open_replayable_logs(
     store: &Arc<dyn LogStore>,
     ingester_name: &str,
     excluded_log_name: Option<&str>,
-) -> Result<Vec<StoredLogReader>, JournalError> {
+) -> Result<Vec<ReplayableLogHandle>, JournalError> {
     let mut found = Vec::new();
     for epoch in store.epochs(ingester_name).await? {
         let id = LogId { ingester: ingester_name.to_owned(), epoch };
         if excluded_log_name != Some(id.name().as_str()) {
-            found.push(StoredLogReader::open(store, id).await?);
+            found.push(ReplayableLogHandle::open(store, id).await?);
         }
     }
     Ok(found)
 }
 
-impl StoredLogReader {
+impl ReplayableLogHandle {
     /// Opens the write-ahead log with this id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
         let log = store.open_old(&id).await?;
@@ -91,14 +91,14 @@ impl StoredLogReader {
     }
 
     /// Returns the stored size of the log in bytes.
-    pub async fn stored_bytes(&self) -> Result<u64, JournalError> {
+    pub async fn size_bytes(&self) -> Result<u64, JournalError> {
         self.log.bytes().await
     }
 
     /// Deletes the log's segments. Call it only once all their rows are stored in blocks.
     ///
     /// In a bucket, the log's end marker is kept for `log.tombstone-keep`, so call this periodically until the deletion is complete.
-    pub async fn try_purge(&self) -> Result<LogDeletionOutcome, JournalError> {
+    pub async fn try_delete(&self) -> Result<LogDeletionOutcome, JournalError> {
         let is_deleted = self.log.delete().await?;
         Ok(if is_deleted { LogDeletionOutcome::Complete } else { LogDeletionOutcome::Incomplete })
     }

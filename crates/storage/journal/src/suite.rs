@@ -11,11 +11,11 @@ use parking_lot::Mutex;
 
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
-use crate::{LogName, SegmentNumber};
 use crate::{
-    DecodedEntryPayload, DurableEntrySink, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
-    StoredLogReader, WriteAheadLogSegment, open_replayable_logs,
+    CommittedEntryListener, DecodedEntryPayload, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
+    ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
 };
+use crate::{LogName, SegmentNumber};
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
 pub async fn run_conformance_suite<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {
@@ -45,7 +45,7 @@ impl RecordingEntrySink {
     }
 }
 
-impl DurableEntrySink for RecordingEntrySink {
+impl CommittedEntryListener for RecordingEntrySink {
     fn epoch_began(&self, log_name: &str) {
         self.epochs.lock().push(log_name.to_owned());
     }
@@ -78,13 +78,15 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
     let head = Arc::new(RecordingEntrySink::default());
     let config = JournalConfig { flush_interval: std::time::Duration::from_micros(1), ..JournalConfig::default() };
     let journal =
-        Journal::start(Arc::clone(store), "one", config, Arc::clone(&head) as Arc<dyn DurableEntrySink>).await.unwrap();
+        Journal::start(Arc::clone(store), "one", config, Arc::clone(&head) as Arc<dyn CommittedEntryListener>)
+            .await
+            .unwrap();
     (journal, head)
 }
 
 /// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
 pub async fn seal_log_and_read_segments(
-    log: &StoredLogReader,
+    log: &ReplayableLogHandle,
     after_segment_number: SegmentNumber,
 ) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
     log.seal().await.unwrap();
@@ -94,7 +96,7 @@ pub async fn seal_log_and_read_segments(
 /// Ends a log and returns the entries of its segments after `after_segment_number`, each with its segment's number. Panics if a segment
 /// cannot be read.
 pub async fn seal_log_and_read_entries(
-    log: &StoredLogReader,
+    log: &ReplayableLogHandle,
     after_segment_number: SegmentNumber,
 ) -> Vec<(SegmentNumber, JournalEntry)> {
     let segments = seal_log_and_read_segments(log, after_segment_number).await;
@@ -128,14 +130,14 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
 
     let store = open().await;
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
-    assert_eq!(epochs.iter().map(StoredLogReader::log_name).collect::<Vec<_>>(), [name]);
+    assert_eq!(epochs.iter().map(ReplayableLogHandle::log_name).collect::<Vec<_>>(), [name]);
     assert_eq!(seal_log_and_read_entries(&epochs[0], 0).await, applied);
     let half = applied[50].0;
     let rest: Vec<_> = applied.iter().filter(|(seq, _)| *seq > half).cloned().collect();
     assert_eq!(seal_log_and_read_entries(&epochs[0], half).await, rest);
     assert_eq!(epochs[0].seal().await.unwrap(), *seqs.last().unwrap(), "sealing twice changes nothing");
-    assert!(epochs[0].stored_bytes().await.unwrap() > 0);
-    epochs[0].try_purge().await.unwrap();
+    assert!(epochs[0].size_bytes().await.unwrap() > 0);
+    epochs[0].try_delete().await.unwrap();
     assert!(seal_log_and_read_segments(&epochs[0], 0).await.is_empty());
 }
 
@@ -158,7 +160,7 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
     next.close().await;
     for epoch in open_replayable_logs(&store, "one", None).await.unwrap() {
         epoch.seal().await.unwrap();
-        epoch.try_purge().await.unwrap();
+        epoch.try_delete().await.unwrap();
     }
 }
 
@@ -185,7 +187,7 @@ async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn Log
     assert_eq!(left.last().unwrap(), &(last + 1, log_entry_from_text("a", "after")));
     for epoch in epochs {
         epoch.seal().await.unwrap();
-        epoch.try_purge().await.unwrap();
+        epoch.try_delete().await.unwrap();
     }
 }
 
@@ -200,7 +202,7 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
     log.close(4).await.unwrap();
     drop(log);
     assert_eq!(store.ingesters().await.unwrap().iter().filter(|name| *name == "two").count(), 1);
-    let old = StoredLogReader::open(&store, id.clone()).await.unwrap();
+    let old = ReplayableLogHandle::open(&store, id.clone()).await.unwrap();
     assert_eq!(old.seal().await.unwrap(), 3);
     assert_eq!(seal_log_and_read_segments(&old, 0).await.len(), 3);
     if !store.can_restart_epoch() {
@@ -209,13 +211,13 @@ async fn a_sealed_log_takes_nothing<F: Future<Output = Arc<dyn LogStore>>>(open:
         let asleep = store.create(&id).await.unwrap();
         assert!(matches!(asleep.put(4, segment(4)).await, Err(SegmentPutError::Ended(JournalError::Sealed { .. }))));
     }
-    old.try_purge().await.unwrap();
+    old.try_delete().await.unwrap();
 }
 
 async fn names_are_checked<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
     for bad in ["", "..", "a/b", "a b", ".x"] {
-        let head: Arc<dyn DurableEntrySink> = Arc::new(RecordingEntrySink::default());
+        let head: Arc<dyn CommittedEntryListener> = Arc::new(RecordingEntrySink::default());
         let started = Journal::start(Arc::clone(&store), bad, JournalConfig::default(), head).await;
         assert!(matches!(started, Err(JournalError::Config { .. })), "{bad:?}");
     }

@@ -322,7 +322,7 @@ impl Bucket {
     }
 
     /// Evicts an object from the local cache, after the caller found its bytes to be wrong. Returns false if there is no local cache.
-    pub async fn evict_from_local_cache(&self, key: &str, object_size_bytes: u64) -> bool {
+    pub async fn try_evict_from_disk_cache(&self, key: &str, object_size_bytes: u64) -> bool {
         let Some(cache) = &self.inner.local_cache else { return false };
         cache.forget(key, object_size_bytes).await;
         true

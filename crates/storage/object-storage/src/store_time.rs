@@ -27,7 +27,7 @@ impl StoreClockEstimate {
     }
 
     /// Improves the estimate of the store's clock from the timestamps in a listing that has just returned.
-    pub fn observe_listing(&self, listed_objects: &[StoredObjectMetadata]) {
+    pub fn update_from_modification_times(&self, listed_objects: &[StoredObjectMetadata]) {
         if let Some(newest_ms) = listed_objects.iter().map(|entry| entry.last_modified_ms).max() {
             self.origin_ms.fetch_max(newest_ms.saturating_sub(millis(self.clock.monotonic())), Ordering::Relaxed);
         }
@@ -61,15 +61,15 @@ mod tests {
     fn only_a_newer_object_or_waiting_makes_an_object_old() {
         let clock = FakeClock::at_unix_nanos(millis(9000 * HOUR) * 1_000_000);
         let time = StoreClockEstimate::new(clock.to_shared_clock());
-        time.observe_listing(&[written_at(1)]);
+        time.update_from_modification_times(&[written_at(1)]);
         assert!(!time.is_object_older_than(&written_at(1), 2 * HOUR), "the wall clock alone proves nothing");
         clock.advance(2 * HOUR);
         assert!(time.is_object_older_than(&written_at(1), 2 * HOUR));
-        time.observe_listing(&[written_at(5), written_at(7)]);
+        time.update_from_modification_times(&[written_at(5), written_at(7)]);
         assert!(
             time.is_object_older_than(&written_at(5), 2 * HOUR) && !time.is_object_older_than(&written_at(6), 2 * HOUR)
         );
-        time.observe_listing(&[written_at(99_000)]);
+        time.update_from_modification_times(&[written_at(99_000)]);
         assert!(!time.is_object_older_than(&written_at(9001), 2 * HOUR), "nor does an object from the future");
     }
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
 };
@@ -21,7 +21,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::{PartialAnswerMerger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute_query};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
@@ -55,7 +55,7 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     let ulid = Ulid(u128::from(number));
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
+    let identity = BlockProvenance { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
     let block = write_block(identity, std::iter::once(rows)).expect("rows are valid");
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
@@ -120,7 +120,7 @@ fn main() {
 fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[BlockReader]) -> [Duration; 3] {
     let started = Instant::now();
     let answers: Vec<PartialResultWithStats> =
-        blocks.iter().map(|block| runtime.block_on(execute(block, query)).expect("an answer")).collect();
+        blocks.iter().map(|block| runtime.block_on(execute_query(block, query)).expect("an answer")).collect();
     let read = Instant::now();
     let travelled: Vec<PartialResultWithStats> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();

@@ -9,7 +9,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_model::query::{
     ExemplarKind, FunctionSelector, FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria, SampleFilter,
     TimeSeriesQuery,
@@ -18,7 +18,7 @@ use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::{PartialAnswerMerger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute_query};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
@@ -48,7 +48,7 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     let ulid = Ulid(1);
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
+    let identity = BlockProvenance { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
     let block = write_block(identity, std::iter::once(rows)).expect("rows are valid");
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
@@ -127,7 +127,7 @@ fn growth(criterion: &mut Criterion) {
         for (size, factor, reader) in &readers {
             group.throughput(Throughput::Elements((SERIES * PROFILES * factor) as u64));
             group.bench_function(*size, |bencher| {
-                bencher.iter(|| runtime.block_on(execute(reader, black_box(&query))).expect("an answer"));
+                bencher.iter(|| runtime.block_on(execute_query(reader, black_box(&query))).expect("an answer"));
             });
         }
         group.finish();
@@ -138,7 +138,7 @@ fn growth(criterion: &mut Criterion) {
 /// Merges `n` and `2n` partial answers to one query, as the querier does.
 fn merge(criterion: &mut Criterion, runtime: &tokio::runtime::Runtime, reader: &BlockReader) {
     let query = time_series(&[]);
-    let answer = runtime.block_on(execute(reader, &query)).expect("an answer");
+    let answer = runtime.block_on(execute_query(reader, &query)).expect("an answer");
     let mut group = criterion.benchmark_group("growth-merge-series");
     for (size, parts) in [("n", 16), ("2n", 32)] {
         group.throughput(Throughput::Elements(parts));

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_block::reader::PartitionSeries;
 use flamelake_block::reader::{
-    BlockReader, PartitionDataToRead, READ_AHEAD_BYTES_MAX, ReadAheadGuard, SampleFetchPlan, SampleReadMode,
+    BlockReader, PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleFetchPlan, SampleReadMode,
 };
 use flamelake_block::sums::PrecomputedSumsKind;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
@@ -36,9 +36,9 @@ pub type BlockPartitionNumber = u16;
 #[derive(Debug)]
 pub struct PrefetchedData {
     /// Holds the tables that the query needs, such as those of series and symbols.
-    pub tables: ReadAheadGuard,
+    pub tables: PrefetchedBuffers,
     /// Holds the samples. It is empty if they were not prefetched.
-    pub samples: ReadAheadGuard,
+    pub samples: PrefetchedBuffers,
     /// Where the samples are in the block. It is empty if they have not been located.
     pub sample_plan: SampleFetchPlan,
 }
@@ -51,7 +51,7 @@ pub struct BlockReadPlan {
     needs: PartitionDataToRead,
     /// Keeps the block's prefetched tables of series, profiles and precomputed sums in memory. It is set if planning had to read the
     /// series' labels to find the matching partitions.
-    index: Option<ReadAheadGuard>,
+    index: Option<PrefetchedBuffers>,
 }
 
 impl BlockReadPlan {
@@ -59,9 +59,9 @@ impl BlockReadPlan {
     /// `None` if the query can be answered from the block's metadata (`block.json`) alone.
     ///
     /// # Errors
-    /// Fails like [`execute`](crate::execute()).
+    /// Fails like [`execute_query`](crate::execute_query()).
     #[boxed]
-    pub async fn new(
+    pub async fn for_query(
         reader: &BlockReader,
         source: &dyn ProfileSource,
         query: &PartialQuery,
@@ -105,7 +105,7 @@ impl BlockReadPlan {
     /// Splits the planned partitions into batches that are each small enough to be prefetched at once.
     ///
     /// # Errors
-    /// Fails like [`execute`](crate::execute()).
+    /// Fails like [`execute_query`](crate::execute_query()).
     pub fn split_into_prefetch_batches(
         &self,
         reader: &BlockReader,
@@ -117,7 +117,7 @@ impl BlockReadPlan {
     /// stay in memory until the result is dropped.
     ///
     /// # Errors
-    /// Fails like [`execute`](crate::execute()).
+    /// Fails like [`execute_query`](crate::execute_query()).
     #[boxed]
     pub async fn prefetch_tables_and_samples(
         &self,
@@ -130,7 +130,7 @@ impl BlockReadPlan {
         if self.index.is_none() && !reader.is_index_cached(partition_numbers) {
             return Ok(PrefetchedData {
                 tables: tables.await?,
-                samples: ReadAheadGuard::default(),
+                samples: PrefetchedBuffers::default(),
                 sample_plan: SampleFetchPlan::default(),
             });
         }
@@ -142,9 +142,9 @@ impl BlockReadPlan {
                 plan.partitions_within_fetch_limit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
                     == partition_numbers;
             let ahead = if fits {
-                plan.fetch_uncached_samples(reader, partition_numbers).boxed().await?
+                plan.prefetch_samples(reader, partition_numbers).boxed().await?
             } else {
-                ReadAheadGuard::default()
+                PrefetchedBuffers::default()
             };
             Ok((ahead, plan))
         };
@@ -155,7 +155,7 @@ impl BlockReadPlan {
     /// Works out which samples of the partitions `partition_numbers` must still be fetched for the query, and where they are in the block.
     ///
     /// # Errors
-    /// Fails like [`execute`](crate::execute()).
+    /// Fails like [`execute_query`](crate::execute_query()).
     #[boxed]
     pub async fn locate_samples(
         &self,
@@ -168,7 +168,7 @@ impl BlockReadPlan {
         };
         let has_sums = |part: &u16| reader.meta().partitions[usize::from(*part)].tables.service_step_s > 0;
         let sums = filter.sums.filter(|_| partition_numbers.iter().any(has_sums));
-        if sums.is_none() && !reader.needs_uncached_samples(partition_numbers, samples)? {
+        if sums.is_none() && !reader.has_uncached_samples(partition_numbers, samples)? {
             return Ok(SampleFetchPlan::default());
         }
         let selected = select_series(&PartitionSubsetView::new(reader, partition_numbers), &filter).await?;
@@ -177,7 +177,7 @@ impl BlockReadPlan {
             .map(|it| PartitionSeries { partition_number: it.part as u16, series_indexes: &it.series })
             .collect();
         if let Some(PrecomputedSumsKind::Stacks(cells)) = sums {
-            return Ok(reader.plan_fetching_sums_per_service(&wanted, cells).await?);
+            return Ok(reader.plan_service_rollup_fetch(&wanted, cells).await?);
         }
         Ok(reader.plan_sample_fetch(&wanted, filter.from, filter.to, samples).boxed().await?)
     }
@@ -241,7 +241,7 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             }
         }
         PartialQuery::Coverage(_) => PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() },
-        PartialQuery::TimeSeries(series) if !series.filter.drops_stacks() => {
+        PartialQuery::TimeSeries(series) if !series.filter.may_drop_stacks() => {
             PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() }
         }
         PartialQuery::TimeSeries(_) => {
@@ -267,7 +267,7 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             }
         }
     };
-    let selects_ids = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
+    let selects_ids = !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty();
     let samples = if selects_ids { Some(SampleReadMode::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
     Some((PartitionDataToRead { samples, sums: filter.sums, ..needs }, filter))

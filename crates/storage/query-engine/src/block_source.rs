@@ -61,7 +61,7 @@ impl ProfileSource for BlockReader {
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), ProfileSourceError> {
-        Ok(Self::read_summed_samples(self, block_part(part)?, series, from, to, sink).await?)
+        Ok(Self::read_samples_using_rollups(self, block_part(part)?, series, from, to, sink).await?)
     }
 
     async fn symbols(&self, part: u32, detail: SymbolDetailLevel) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {

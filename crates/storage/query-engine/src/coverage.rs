@@ -14,13 +14,13 @@ use flamelake_block::sums::{
     BucketedTimeRange, PrecomputedSumsKind, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind,
 };
 use flamelake_model::coverage::{
-    COMBINED_PROCESSES_LABEL, GroupByValues, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
+    GroupByValues, PROCESS_POOL_LABEL, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
     SampleSumsOfLabelGroup, add_push, index_of_summary_containing, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_snapshot_series, label_name};
+use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_gauge_series, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
@@ -125,7 +125,7 @@ impl<'a> Scan<'a> {
             gaps: Vec::new(),
         };
         let mut pools = single.clone();
-        let mut plan = ProfileTotalsReadPlan::without_precomputed_sums();
+        let mut plan = ProfileTotalsReadPlan::raw_profiles_only();
         if let Some(block) = filter.sums.and(source.sums()) {
             let may_pool = matches!(filter.sums, Some(PrecomputedSumsKind::Pools(_)));
             let plans =
@@ -151,7 +151,7 @@ impl<'a> Scan<'a> {
     }
 
     fn labels_of_process(&self, series: u32) -> Labels {
-        self.query.sample_labels.strip_sample_and_internal_labels(&self.partition.entries[series as usize].labels)
+        self.query.sample_labels.process_labels(&self.partition.entries[series as usize].labels)
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
@@ -184,7 +184,7 @@ impl<'a> Scan<'a> {
             let first = member.total as u32;
             if !self.process_of.contains_key(&first) {
                 let mut labels = LabelsBuilder::from_labels(&self.labels_of_process(first));
-                labels.set(COMBINED_PROCESSES_LABEL, &member.summary.duration_ns.to_string());
+                labels.set(PROCESS_POOL_LABEL, &member.summary.duration_ns.to_string());
                 let pool = self.add_process(labels.build());
                 self.process_of.insert(first, pool);
             }
@@ -318,7 +318,7 @@ impl<'a> Scan<'a> {
         };
         for run in self.stored.iter().filter(|run| self.selected.binary_search(&run[0].series).is_ok()) {
             totals.add(&self.processes, key(run[0].series), run.iter().map(|row| (row.summary.first_ms, row.total)));
-            has_states |= is_snapshot_series(labels(run[0].series));
+            has_states |= is_gauge_series(labels(run[0].series));
             check_points(totals.points)?;
         }
         for some in self.selected.chunks(SERIES_PER_CALL) {
@@ -329,7 +329,7 @@ impl<'a> Scan<'a> {
                     key(series),
                     accepted().map(|it| (TimestampNs(it.time_ns).to_ms().0, it.total)),
                 );
-                has_states |= accepted().next().is_some() && is_snapshot_series(labels(series));
+                has_states |= accepted().next().is_some() && is_gauge_series(labels(series));
             };
             for (from, to) in &self.gaps {
                 source.profiles(partition.part, some, *from, *to, &mut sink).await?;
@@ -380,7 +380,7 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            SampleSumsOfLabelGroup::merge_sums_by_summary_index(sums);
+            SampleSumsOfLabelGroup::sort_and_sum_duplicates(sums);
         }
         self.points += sums.len() - known;
     }

@@ -21,16 +21,16 @@ use crate::{
 /// Fails with [`ProfileSourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a
 /// limit.
 #[boxed]
-pub async fn execute(
+pub async fn execute_query(
     source: &dyn ProfileSource,
     query: &PartialQuery,
 ) -> Result<PartialResultWithStats, ProfileSourceError> {
-    execute_cached(source, query, &QueryCacheHandle::default()).await
+    execute_query_with_cache(source, query, &QueryCacheHandle::default()).await
 }
 
-/// Like [`execute`], but reuses and stores intermediate results in `cache`.
+/// Like [`execute_query`], but reuses and stores intermediate results in `cache`.
 #[boxed]
-pub async fn execute_cached(
+pub async fn execute_query_with_cache(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     cache: &QueryCacheHandle,
@@ -100,5 +100,5 @@ fn time_span(
     let spans = source.partitions().into_iter().filter(|partition| filter.may_match_partition(partition));
     spans
         .map(|partition| Some(TimeSpan { min: partition.min_time, max: partition.max_time }))
-        .fold(None, TimeSpan::join)
+        .fold(None, TimeSpan::covering_both)
 }

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 use flamelake_model::function_series::{FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::SampleBatch;
-use flamelake_model::top_k::FunctionSumCalculator;
+use flamelake_model::top_k::SelfAndTotalCalculator;
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;
@@ -71,7 +71,7 @@ pub(crate) async fn query_function_series(
             by_rollups,
         };
         let trie = symbols.trie().filter(|_| has_functions);
-        let mut fold = trie.as_deref().map(FunctionSumCalculator::new);
+        let mut fold = trie.as_deref().map(SelfAndTotalCalculator::new);
         cells.start_partition(&*symbols);
         for slice in slices {
             let sums = reader.sum(&slice, stats).await?;
@@ -85,7 +85,7 @@ pub(crate) async fn query_function_series(
                     values.sort_unstable_by_key(|(node, _)| *node);
                     fold.compute_sums(&values);
                     cells.add_functions(*cell, fold, &*symbols, &series_query.functions);
-                    since_pause += fold.name_ids_in_last_computation().len();
+                    since_pause += fold.visited_function_name_ids().len();
                 }
                 cells.check_size()?;
                 charge.resize_to_bytes(cells.memory_bytes()).await;
@@ -115,7 +115,7 @@ async fn from_partition_sums(
         let Some(group) = groups.get(partition.series[0]) else { continue };
         let cell = Cell { bucket: 0, group };
         for tree in sums.read_trees(&partition, stats).await? {
-            cells.add_total(cell, tree.sum());
+            cells.add_total(cell, tree.total_value());
             cells.add_table(cell, &tree.function_sums(&series_query.functions));
         }
         cells.check_size()?;

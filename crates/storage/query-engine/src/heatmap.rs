@@ -139,7 +139,7 @@ impl<'a> Groups<'a> {
         let Some((group, labels)) = self.series.get(&series) else { return };
         let dot = HeatmapDot { key, value, labels: labels.clone() };
         match self.dots[*group].get_mut(&key) {
-            Some(known) => known.add(&dot),
+            Some(known) => known.merge(&dot),
             // Stop collecting. The count is already above the limit, so the next size check fails the query.
             None if self.count > HEATMAP_DOTS_MAX => {}
             None => {

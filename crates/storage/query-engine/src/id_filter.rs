@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
-use flamelake_model::sample_ids::{SampleIdMatcher, SampleIds};
+use flamelake_model::sample_ids::{CorrelationIdMatcher, CorrelationIds};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, ProfileSourceError};
@@ -20,7 +20,7 @@ pub(crate) const ID_COLUMNS: OptionalSampleColumns = OptionalSampleColumns { spa
 /// A view of a [`ProfileSource`] that has only the samples with a matching span, trace or profile id.
 pub(crate) struct IdFilteredSource<'a> {
     source: &'a dyn ProfileSource,
-    matchers: Vec<SampleIdMatcher>,
+    matchers: Vec<CorrelationIdMatcher>,
     /// If true, a profile without any matching sample is kept, with a total of 0.
     keeps_profiles: bool,
 }
@@ -28,7 +28,7 @@ pub(crate) struct IdFilteredSource<'a> {
 impl<'a> IdFilteredSource<'a> {
     /// Wraps `source` in the filter. Returns `None` if the query's selector has no matcher on span, trace or profile ids.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
-        let matchers = SampleIdMatcher::from_selector(&query.selection().selector);
+        let matchers = CorrelationIdMatcher::from_selector(&query.selection().selector);
         let keeps_profiles = matches!(query, PartialQuery::Coverage(_));
         (!matchers.is_empty()).then_some(Self { source, matchers, keeps_profiles })
     }
@@ -45,11 +45,11 @@ struct PassingRows {
 }
 
 impl PassingRows {
-    fn of(batch: &SampleBatch<'_>, matchers: &[&SampleIdMatcher], keeps_profiles: bool) -> Self {
+    fn of(batch: &SampleBatch<'_>, matchers: &[&CorrelationIdMatcher], keeps_profiles: bool) -> Self {
         let mut rows = Self::default();
         // Consecutive samples often have the same ids, or no ids. Reuse the previous result to avoid running a regular expression for each
         // sample.
-        let mut previous: Option<(SampleIds, bool)> = None;
+        let mut previous: Option<(CorrelationIds, bool)> = None;
         for profile in batch.profiles {
             let start = rows.stacks.len();
             let mut total = 0_i64;
@@ -57,7 +57,7 @@ impl PassingRows {
                 let Some((&stack, &value)) = batch.stacks.get(at).zip(batch.values.get(at)) else { break };
                 let span = batch.spans.get(at).copied().unwrap_or_default();
                 let trace = batch.traces.get(at).copied().unwrap_or_default();
-                let ids = SampleIds { profile: profile.id, span, trace };
+                let ids = CorrelationIds { profile: profile.id, span, trace };
                 let known = previous.filter(|(known, _)| *known == ids).map(|(_, passes)| passes);
                 let passes = known.unwrap_or_else(|| matchers.iter().all(|matcher| matcher.accepts(&ids)));
                 previous = Some((ids, passes));
@@ -117,7 +117,7 @@ impl ProfileSource for IdFilteredSource<'_> {
         let entries = self.source.series(part).await?;
         let mut narrow = |batch: SampleBatch<'_>| {
             let labels = &entries[batch.series as usize].labels;
-            let matchers: Vec<&SampleIdMatcher> =
+            let matchers: Vec<&CorrelationIdMatcher> =
                 self.matchers.iter().filter(|one| one.needs_per_sample_check(labels)).collect();
             if matchers.is_empty() {
                 return sink(batch);

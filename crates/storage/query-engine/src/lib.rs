@@ -37,12 +37,12 @@ mod bounds;
 
 pub use block_plan::{BlockPartitionNumber, PrefetchedData};
 pub use block_plan::{BlockReadPlan, PartitionSubsetView, query_needs_symbols};
-pub use execute::{execute, execute_cached};
+pub use execute::{execute_query, execute_query_with_cache};
 pub use merge::PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
 pub use result_cache::{CacheKey, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
 pub use service_sum::FinishedSum;
-pub use service_sum::{ServiceCostsPerStack, ServiceCostsPerStackBuilder};
+pub use service_sum::{MergedProfileBuilder, ServiceCostsPerStack};
 pub use source::SourcePartitionNumber;
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,

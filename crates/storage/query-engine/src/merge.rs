@@ -2,7 +2,7 @@
 //! supplies it with the code that adds up pprof profiles.
 
 use flamelake_model::merge;
-use flamelake_pprof::PprofSum;
+use flamelake_pprof::PprofMerger;
 
 /// Merges the answers that several blocks and ingesters gave to one query. The result is the same as if all rows were stored together.
-pub type PartialAnswerMerger = merge::QueryResultMerger<PprofSum>;
+pub type PartialAnswerMerger = merge::QueryResultMerger<PprofMerger>;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use flamelake_model::function_series::{FunctionRegex, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::top_k::{CallTrie, PartialCallTree};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
@@ -81,7 +81,7 @@ impl<'a> PartitionSumReader<'a> {
         filter: &'a SampleFilter,
         cache: &'a QueryCacheHandle,
     ) -> Self {
-        let has_id_matchers = !SampleIdMatcher::from_selector(&query.selection().selector).is_empty();
+        let has_id_matchers = !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty();
         let selects_ids = has_id_matchers || !RowFilter::new(filter).accepts_all();
         Self { source, cache, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
     }
@@ -104,7 +104,7 @@ impl<'a> PartitionSumReader<'a> {
             Some(sum) => (sum, true),
             None => {
                 let sum = Arc::new(self.compute(partition).await?);
-                let is_kept = key.is_some_and(|key| self.cache.insert(key, &sum));
+                let is_kept = key.is_some_and(|key| self.cache.try_insert(key, &sum));
                 (sum, is_kept)
             }
         };
@@ -189,7 +189,7 @@ impl<'a> PartitionSumReader<'a> {
 /// fetched. To compute the cache keys, it reads the series of the partitions.
 ///
 /// # Errors
-/// Fails like [`execute`](crate::execute()).
+/// Fails like [`execute_query`](crate::execute_query()).
 #[boxed]
 pub async fn partitions_with_cached_call_trees(
     source: &dyn ProfileSource,

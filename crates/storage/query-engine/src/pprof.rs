@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use flamelake_model::ProfileId;
 use flamelake_model::query::{GoPgoOptions, PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::top_k::CallTreeOfHeaviestNodes;
+use flamelake_model::top_k::PrunedCallTree;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{
     FunctionToIntern, MappingRef, MappingToIntern, MergedProfileTiming, PprofBuilder, is_go_generic_instantiation,
@@ -32,7 +32,7 @@ pub(crate) async fn export_pprof(
     query: &PartialQuery,
     filter: &SampleFilter,
     go_pgo: Option<GoPgoOptions>,
-    shown: Option<&CallTreeOfHeaviestNodes>,
+    shown: Option<&PrunedCallTree>,
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, ProfileSourceError> {
     let series_filter = SeriesFilter::for_values(query);

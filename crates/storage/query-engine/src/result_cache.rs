@@ -178,14 +178,14 @@ impl QueryCacheHandle {
     }
 
     /// Stores an intermediate result, replacing any earlier value of the same type and key. Returns false if the cache has no room for it.
-    pub fn insert<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
+    pub fn try_insert<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
         self.insert_with_reprieves(key, value, 0)
     }
 
     /// Stores a final result: one that was computed from many blocks, and that makes their intermediate results unnecessary. It may even
     /// evict the intermediate results of its own query, and it stays cached much longer than they do. Returns false if the cache has no
     /// room for it.
-    pub fn insert_final_result<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
+    pub fn try_insert_long_lived<T: CacheableQueryResult>(&self, key: CacheKey, value: &Arc<T>) -> bool {
         self.insert_with_reprieves(key, value, FINAL_RESULT_REPRIEVES)
     }
 

@@ -6,7 +6,7 @@ use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind};
 use flamelake_model::process::{ProcessFilter, SampleLabelNames};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
-use flamelake_model::sample_ids::{SampleIdMatcher, may_match_series};
+use flamelake_model::sample_ids::{CorrelationIdMatcher, may_match_series};
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
 use flamelake_runtime::yield_to_other_tasks;
@@ -48,7 +48,7 @@ pub(crate) struct SeriesFilter<'a> {
 impl<'a> SeriesFilter<'a> {
     /// Creates the filter for a label query. It includes the series whose stacks were removed at ingestion by a sampling rule.
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a ProfileSelectionCriteria) -> Self {
-        let (from, to) = query.time_range_of_profiles_to_read();
+        let (from, to) = query.scan_time_range();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
         Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
     }
@@ -57,11 +57,8 @@ impl<'a> SeriesFilter<'a> {
     /// matcher for that label.
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
-        let stripped = selection
-            .selector
-            .matchers()
-            .iter()
-            .any(|matcher| matcher.name() == label_name::LABEL_MARKING_DROPPED_STACKS);
+        let stripped =
+            selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED_OUT_MARKER);
         let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
         let filter =
             Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query, selection) };
@@ -72,7 +69,7 @@ impl<'a> SeriesFilter<'a> {
     fn choose_sums(&self, query: &PartialQuery) -> Option<PrecomputedSumsKind> {
         self.type_id
             .as_ref()
-            .filter(|_| !self.stripped && SampleIdMatcher::from_selector(&self.selection.selector).is_empty())?;
+            .filter(|_| !self.stripped && CorrelationIdMatcher::from_selector(&self.selection.selector).is_empty())?;
         let cells = |cell_ms: i64| BucketedTimeRange::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
@@ -180,7 +177,7 @@ fn holds(sorted: &[Arc<str>], id: &str) -> bool {
 }
 
 fn is_stripped(labels: &Labels) -> bool {
-    labels.get(label_name::LABEL_MARKING_DROPPED_STACKS) == Some("true")
+    labels.get(label_name::SAMPLED_OUT_MARKER) == Some("true")
 }
 
 /// The matching series of one partition.

@@ -11,7 +11,7 @@ use flamelake_model::query::{
     PartialQuery, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, SampleFilter,
 };
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
@@ -23,7 +23,9 @@ use crate::process_filter::ProcessFilteredSource;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceError, QueryCacheHandle, execute_cached};
+use crate::{
+    CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceError, QueryCacheHandle, execute_query_with_cache,
+};
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
@@ -36,19 +38,19 @@ pub struct ServiceCostsPerStack {
     stats: QueryStats,
 }
 
-/// The result of [`ServiceCostsPerStackBuilder::finish`].
+/// The result of [`MergedProfileBuilder::finish`].
 #[derive(Debug)]
 pub struct FinishedSum {
     /// The summed samples.
     pub sum: ServiceCostsPerStack,
-    /// Whether `sum` includes everything that was added. It is false if [`ServiceCostsPerStackBuilder::add_samples`] reached the memory
+    /// Whether `sum` includes everything that was added. It is false if [`MergedProfileBuilder::add_samples_and_spill`] reached the memory
     /// limit, and has already returned some of the sums.
     pub is_complete: bool,
 }
 
 /// Builds a [`ServiceCostsPerStack`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
-pub struct ServiceCostsPerStackBuilder {
+pub struct MergedProfileBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<PartialQuery>,
     series: Arc<[SeriesLabelsAndTimeRange]>,
@@ -67,11 +69,11 @@ struct GrowingSum {
     is_rest: bool,
 }
 
-impl ServiceCostsPerStackBuilder {
+impl MergedProfileBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
     /// if the query needs more detail than one total value per stack. Also returns `None` if other queries are unlikely to reuse the
     /// result.
-    pub fn new(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
+    pub fn for_query(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
         let filter = query.sample_filter()?;
         let is_one_sum = match query {
@@ -80,7 +82,7 @@ impl ServiceCostsPerStackBuilder {
             _ => false,
         };
         let has_whole_profiles =
-            RowFilter::new(filter).accepts_all() && SampleIdMatcher::from_selector(&selection.selector).is_empty();
+            RowFilter::new(filter).accepts_all() && CorrelationIdMatcher::from_selector(&selection.selector).is_empty();
         let is_one_process = filter.processes.as_ref().is_some_and(|processes| processes.ranges.len() <= 1);
         if !is_one_sum || !has_whole_profiles || is_one_process {
             return None;
@@ -102,7 +104,7 @@ impl ServiceCostsPerStackBuilder {
 
     /// Returns the query that selects the samples to add up, and that reads their symbols. Callers use it as the cache key of the result,
     /// and to plan what to fetch from each block.
-    pub fn input_query(&self) -> &Arc<PartialQuery> {
+    pub fn sample_selection_query(&self) -> &Arc<PartialQuery> {
         &self.query
     }
 
@@ -111,15 +113,15 @@ impl ServiceCostsPerStackBuilder {
         self.growing.lock().memory_bytes()
     }
 
-    /// Adds the samples of `source` to the sum. `query` must be [`Self::input_query`], or select the same rows of `source`.
+    /// Adds the samples of `source` to the sum. `query` must be [`Self::sample_selection_query`], or select the same rows of `source`.
     ///
     /// Whenever the sum exceeds its memory limit, the builder finishes it and starts an empty one. The sums that were finished in this way
     /// are returned.
     ///
     /// # Errors
-    /// Fails like [`execute`](crate::execute()).
+    /// Fails like [`execute_query`](crate::execute_query()).
     #[boxed]
-    pub async fn add_samples(
+    pub async fn add_samples_and_spill(
         &self,
         source: &dyn ProfileSource,
         query: &PartialQuery,
@@ -159,7 +161,7 @@ impl ServiceCostsPerStackBuilder {
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the summed samples that [`Self::add_samples`] has not already returned.
+    /// Returns the summed samples that [`Self::add_samples_and_spill`] has not already returned.
     pub fn finish(&self) -> FinishedSum {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_complete = !growing.is_rest;
@@ -198,10 +200,10 @@ impl GrowingSum {
 
 impl ServiceCostsPerStack {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`ServiceCostsPerStackBuilder::new`].
+    /// that was passed to [`MergedProfileBuilder::for_query`].
     ///
     /// # Errors
-    /// Fails like [`execute`](crate::execute()).
+    /// Fails like [`execute_query`](crate::execute_query()).
     pub async fn run_query(
         &self,
         query: &PartialQuery,
@@ -210,7 +212,7 @@ impl ServiceCostsPerStack {
         let mut query = query.clone();
         query.selection_mut().selector = Selector::all();
         query.sample_filter_mut().into_iter().for_each(|filter| filter.processes = None);
-        Ok(PartialResultWithStats { stats: self.stats.clone(), ..execute_cached(self, &query, cache).await? })
+        Ok(PartialResultWithStats { stats: self.stats.clone(), ..execute_query_with_cache(self, &query, cache).await? })
     }
 
     /// Returns the memory use of the sum, in bytes.

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::top_k::CallTreeOfHeaviestNodes;
+use flamelake_model::top_k::PrunedCallTree;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
@@ -25,9 +25,9 @@ pub(crate) struct TruncatedStacks {
 }
 
 impl<'a> KeptCallPaths<'a> {
-    pub(crate) fn new(list: &'a CallTreeOfHeaviestNodes) -> Self {
+    pub(crate) fn new(list: &'a PrunedCallTree) -> Self {
         let nodes = list.nodes().iter().zip(0..).skip(1);
-        Self(nodes.map(|(node, at)| ((node.parent, list.names()[node.name as usize].as_str()), at)).collect())
+        Self(nodes.map(|(node, at)| ((node.parent, list.function_names()[node.name as usize].as_str()), at)).collect())
     }
 
     /// Shortens each stack of `sums` to its longest prefix that the pprof export keeps. Returns `None` if the partition has addresses

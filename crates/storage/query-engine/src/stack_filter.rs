@@ -12,7 +12,7 @@ use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::FilterProgress;
-use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolDetailLevel, SymbolSource};
+use flamelake_symbols::{FilteredCallTree, StackFilterLocationMatcher, SymbolDetailLevel, SymbolSource};
 
 use crate::select::SelectedPartition;
 use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
@@ -23,7 +23,7 @@ const NODE_BYTES: usize = 12;
 /// one eighth of the partition's stacks.
 const GROWTH_SHARE: u32 = 8;
 
-impl CacheableQueryResult for FilteredSymbols {
+impl CacheableQueryResult for FilteredCallTree {
     fn own_bytes(&self) -> usize {
         self.stack_count() as usize * size_of::<u32>()
     }
@@ -58,17 +58,17 @@ pub(crate) async fn function_tree(
     let key = symbols
         .table_id()
         .map(|id| CacheKey::from_inputs(&(id, describe_stack_filter(stacks, &partition.service), granularity)));
-    let known = key.and_then(|key| cache.get::<FilteredSymbols>(key));
+    let known = key.and_then(|key| cache.get::<FilteredCallTree>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() == symbols.stack_count()) {
         return Ok(tree);
     }
     let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
     let tree = Arc::new(match granularity {
-        Some(_) => FilteredSymbols::new(&matcher),
-        None => FilteredSymbols::for_totals_only(&matcher),
+        Some(_) => FilteredCallTree::new(&matcher),
+        None => FilteredCallTree::for_totals_only(&matcher),
     });
     if let Some(key) = key {
-        cache.insert(key, &tree);
+        cache.try_insert(key, &tree);
     }
     Ok(tree)
 }
@@ -96,13 +96,13 @@ pub(crate) fn older_stacks_with_trie(
 
 fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
     let key = symbols.table_id().map(|id| CacheKey::from_inputs(&id));
-    let known = key.and_then(|key| cache.get::<FilteredSymbols>(key));
+    let known = key.and_then(|key| cache.get::<FilteredCallTree>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() >= stacks_min) {
         return tree;
     }
-    let tree = Arc::new(FilteredSymbols::unfiltered(symbols));
+    let tree = Arc::new(FilteredCallTree::unfiltered(symbols));
     if let Some(key) = key {
-        cache.insert(key, &tree);
+        cache.try_insert(key, &tree);
     }
     tree
 }
@@ -115,11 +115,11 @@ pub(crate) async fn match_locations<'a>(
     service: &'a str,
 ) -> (StackFilterLocationMatcher<'a>, MemoryReservation) {
     let charge = MemoryReservation::reserve(
-        symbols.stack_count() as usize * StackFilterLocationMatcher::SCRATCH_MEMORY_BYTES_PER_STACK,
+        symbols.stack_count() as usize * StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK,
     )
     .await;
     let mut matcher = StackFilterLocationMatcher::new(symbols, stacks, service);
-    while matcher.match_batch_and_report_if_more() == FilterProgress::Unfinished {
+    while matcher.evaluate_next_batch() == FilterProgress::Unfinished {
         yield_to_other_tasks().await;
     }
     (matcher, charge)

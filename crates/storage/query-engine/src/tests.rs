@@ -21,7 +21,7 @@ use futures::executor::block_on;
 use proptest::prelude::*;
 
 use self::double::{MemorySource, TestProfile, TestSample};
-use crate::{PartialAnswerMerger, execute};
+use crate::{PartialAnswerMerger, execute_query};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
@@ -54,7 +54,7 @@ fn untyped(selector: &str, start: i64, end: i64) -> ProfileSelectionCriteria {
 }
 
 fn ask(profiles: &[TestProfile], query: &PartialQuery) -> PartialResultWithStats {
-    block_on(execute(&MemorySource::new(profiles), query)).unwrap()
+    block_on(execute_query(&MemorySource::new(profiles), query)).unwrap()
 }
 
 /// Renders a tree result as sorted folded stacks, each with its self value.
@@ -175,12 +175,7 @@ fn fleet() -> Vec<TestProfile> {
         profile(2, 200, labels("a", CPU, &[("pod", "p2")]), &[("main;work+inlined;leaf", 7)]),
         profile(3, 200, labels("b", CPU, &[("zone", "z")]), &[("main;other", 11)]),
         profile(4, 300, labels("a", HEAP, &[("pod", "p1")]), &[("main;alloc", 1000)]),
-        profile(
-            5,
-            200,
-            labels("a", CPU, &[("pod", "p1"), (label_name::LABEL_MARKING_DROPPED_STACKS, "true")]),
-            &[("main", 999)],
-        ),
+        profile(5, 200, labels("a", CPU, &[("pod", "p1"), (label_name::SAMPLED_OUT_MARKER, "true")]), &[("main", 999)]),
     ]
 }
 
@@ -331,7 +326,7 @@ fn exemplars_sum_a_profile_over_its_series() {
         profile(2, 90, labels("a", CPU, &[("pod", "p"), ("core", "1")]), &[("main", 10)]),
     ];
     let series = series(&fleet, series_query(100, 100, 50, &["pod"]));
-    let exemplar = series[0].points[0].exemplar().unwrap();
+    let exemplar = series[0].points[0].best_exemplar().unwrap();
     assert_eq!((exemplar.value, exemplar.profile_id, exemplar.timestamp), (11, id(1), TimestampMs(100)));
     assert_eq!(
         exemplar.labels,
@@ -357,7 +352,7 @@ fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
     };
     assert_eq!(noted(0), [""; 0]);
     assert_eq!(noted(1), ["pyroscope.ingest.sampled=half", "pyroscope.ingest.sampled=tenth"]);
-    assert_eq!(series[0].points[1].exemplar().unwrap().labels, labels("a", CPU, &[]));
+    assert_eq!(series[0].points[1].best_exemplar().unwrap().labels, labels("a", CPU, &[]));
     let names = PartialQuery::LabelNames(untyped("{}", 0, 1000));
     assert_eq!(strings(ask(&fleet, &names)), ["__name__", "__profile_type__", "pod", "service_name"]);
     let name = label_name::SAMPLING_RULE.to_owned();
@@ -374,7 +369,7 @@ fn of_equal_exemplars_the_smallest_id_wins() {
     for order in [[3, 4], [4, 3]] {
         let fleet = order.map(|number| profile(number, 100, labels("a", CPU, &[]), &[("main", 5)]));
         let series = series(&fleet, series_query(100, 100, 50, &[]));
-        assert_eq!(series[0].points[0].exemplar().unwrap().profile_id, id(3));
+        assert_eq!(series[0].points[0].best_exemplar().unwrap().profile_id, id(3));
     }
 }
 
@@ -572,7 +567,8 @@ fn meaning(answer: &PartialResultWithStats) -> String {
         PartialResult::Pprof(bytes) => pprof_meaning(bytes).join("\n"),
         // Leave out types and times, which depend on the partitions that contain a function.
         PartialResult::Functions(index) => {
-            let places = index.functions().iter().map(|(name, places)| (name, places.keys().collect::<Vec<_>>()));
+            let places =
+                index.occurrences_by_function().iter().map(|(name, places)| (name, places.keys().collect::<Vec<_>>()));
             format!("{:?} {}", places.collect::<Vec<_>>(), index.more)
         }
         other => format!("{other:?}"),

@@ -11,7 +11,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
-use flamelake_model::{Label, ProfileId, hourly, is_gauge_profile_type, is_snapshot_series};
+use flamelake_model::{Label, ProfileId, hourly, is_gauge_profile_type, is_gauge_series};
 use foldhash::fast::RandomState;
 
 use self::points::GroupPoints;
@@ -38,7 +38,7 @@ pub(crate) async fn query_time_series(
     let mut buckets = Buckets::new(series_query);
     for partition in select_series(source, &filter).await? {
         buckets.start_partition(&partition);
-        if series_query.filter.drops_stacks() {
+        if series_query.filter.may_drop_stacks() {
             sum_samples(source, &partition, &filter, &series_query.filter, cache, &mut buckets, stats).await?;
         } else {
             sum_profiles(source, &partition, &filter, &mut buckets, stats).await?;
@@ -185,7 +185,7 @@ impl<'a> Buckets<'a> {
                 self.points.push(GroupPoints::default());
             }
             self.group_of.insert(series, group);
-            if self.all_states || is_snapshot_series(labels) {
+            if self.all_states || is_gauge_series(labels) {
                 self.states.insert(series);
             }
             if let Some(annotation) = sampling_annotation(labels) {

@@ -35,10 +35,13 @@ impl TreeReader<'_> {
     /// unless memory is short.
     pub(crate) async fn read_tree_set(self, demand: &HeaviestNodesRequest) -> Result<CallTreeSet, ProfileSourceError> {
         let mut all = CallTreeSet::new(demand.clone());
-        let bytes_max =
-            if QueryMemoryAccount::current().should_save_memory() { 0 } else { bounds::process_bounds().tree_bytes };
+        let bytes_max = if QueryMemoryAccount::current().should_minimise_memory_use() {
+            0
+        } else {
+            bounds::process_bounds().tree_bytes
+        };
         let mut add = |tree| {
-            all.add_within_memory_limit(tree, bytes_max);
+            all.add_or_merge(tree, bytes_max);
             all.memory_bytes()
         };
         self.each_tree(&mut add).await?;

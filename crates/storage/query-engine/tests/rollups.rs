@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, block_folder};
+use flamelake_block::writer::{BlockProvenance, BlockWriter, block_folder};
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{
@@ -17,7 +17,7 @@ use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::execute;
+use flamelake_query_engine::execute_query;
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
 use rand::Rng;
@@ -83,8 +83,7 @@ async fn reader(rows: PartitionRows, with_rollups: bool) -> BlockReader {
     writer.write_partition(rows).unwrap();
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let block =
-        writer.finish(BlockIdAndOrigin { ulid, tenant: tenant.clone(), level: 1, log_ranges, sources }).unwrap();
+    let block = writer.finish(BlockProvenance { ulid, tenant: tenant.clone(), level: 1, log_ranges, sources }).unwrap();
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
         bucket.put(&format!("{}{name}", block_folder(&tenant, ulid)), bytes).await.unwrap();
@@ -107,7 +106,7 @@ fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> 
 }
 
 async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeriesResult, u64) {
-    let answer = execute(reader, query).await.unwrap();
+    let answer = execute_query(reader, query).await.unwrap();
     let PartialResult::FunctionSeries(series) = answer.result else { panic!("functions") };
     (series, answer.stats.samples)
 }
@@ -124,10 +123,10 @@ async fn a_block_lists_its_functions_without_reading_samples() {
         functions: FunctionRegex::containing("F").unwrap(),
         limit: 4,
     });
-    let answer = execute(&reader, &query).await.unwrap();
+    let answer = execute_query(&reader, &query).await.unwrap();
     let PartialResult::Functions(index) = answer.result else { panic!("functions") };
-    assert_eq!(index.functions().keys().collect::<Vec<_>>(), ["f0", "f1", "f2", "f3"]);
-    let place = &index.functions()["f0"]["shop"];
+    assert_eq!(index.occurrences_by_function().keys().collect::<Vec<_>>(), ["f0", "f1", "f2", "f3"]);
+    let place = &index.occurrences_by_function()["f0"]["shop"];
     assert_eq!(place.profile_types.iter().collect::<Vec<_>>(), [CPU]);
     assert_eq!(place.first.to_ms().0, START_MS);
     assert!(index.more && answer.stats.samples == 0);

@@ -17,4 +17,4 @@ mod tree;
 
 pub use self::locations::FilterProgress;
 pub use self::locations::StackFilterLocationMatcher;
-pub use self::tree::FilteredSymbols;
+pub use self::tree::FilteredCallTree;

@@ -11,7 +11,7 @@ mod append;
 mod filter;
 
 pub use filter::FilterProgress;
-pub use filter::{FilteredSymbols, StackFilterLocationMatcher};
+pub use filter::{FilteredCallTree, StackFilterLocationMatcher};
 pub use flamelake_pprof::unsymbolised_frame_name;
 pub use snapshot::SymbolSnapshot;
 pub use source::{

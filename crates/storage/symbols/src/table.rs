@@ -165,7 +165,7 @@ impl SymbolTable {
             index.stack_fingerprints.find_all(&prints, out);
             for (stack, print) in (done..).zip(prints.drain(..)) {
                 if out[stack] == UNKNOWN {
-                    let from_root = frame.stack(stack as u32).iter().rev();
+                    let from_root = frame.locations_of_stack(stack as u32).iter().rev();
                     out[stack] = from_root.fold(ROOT, |node, at| index.stack_child(rows, node, ids[*at as usize]));
                     index.stack_fingerprints.insert(print, out[stack]);
                 }

@@ -1,7 +1,7 @@
 //! Builds JSON schemas for the Rust types of the API's requests and responses.
 
 use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::finding::{FindingList, ReleaseList};
+use flamelake_analysis::finding::{FindingList, ReleasesResponse};
 use flamelake_analysis::overview::{EmptyResultReason, ServiceOverviewResponse, TraceReport};
 use flamelake_analysis::report::{AggregatedProfileReport, MeasurementKindList};
 use flamelake_wire::{ServerError, admin, cluster, compare, deletes, functions, parameters, pushes};
@@ -24,12 +24,12 @@ pub(crate) fn describe_types() -> Map<String, Value> {
     // Describe requests and responses separately. A field with a default is optional in a request, but always present
     // in a response.
     let mut schemas = describe!(for_deserialize:
-        compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberForm, admin::AdminQueryParameters,
+        compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberRequest, admin::AdminQueryParameters,
         admin::PutTenantOrTokenParameters, admin::RevokeTokenParameters, parameters::ProfileReportParameters, parameters::SampleFilterParameters, parameters::FunctionSearchParameters,
         parameters::FindingParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ServerError, AggregatedProfileReport, MeasurementKindList, Comparison, FindingList, ReleaseList, ServiceOverviewResponse, TraceReport, EmptyResultReason,
+        ServerError, AggregatedProfileReport, MeasurementKindList, Comparison, FindingList, ReleasesResponse, ServiceOverviewResponse, TraceReport, EmptyResultReason,
         functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
         admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::RefusedApiClientList,

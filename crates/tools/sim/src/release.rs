@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQueryApi, IngestersForQueries};
+use flamelake_api::roles::{IngesterMembershipSnapshot, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator};
 use flamelake_config::ByteSize;
 use flamelake_distributor::DistributorConfig;
 use flamelake_model::StatusError;
@@ -43,7 +43,7 @@ impl Release {
         DistributorConfig { tenant_rate_per_shard, ..default }
     }
 
-    pub(crate) fn query_targets(self, targets: Arc<dyn IngestersForQueries>) -> Arc<dyn IngestersForQueries> {
+    pub(crate) fn query_targets(self, targets: Arc<dyn QueryIngesterLocator>) -> Arc<dyn QueryIngesterLocator> {
         match self {
             Self::WithoutMarks => Arc::new(IgnoringMarks(targets)),
             Self::Current => targets,
@@ -51,10 +51,10 @@ impl Release {
     }
 }
 
-struct IgnoringMarks(Arc<dyn IngestersForQueries>);
+struct IgnoringMarks(Arc<dyn QueryIngesterLocator>);
 
 #[async_trait]
-impl IngestersForQueries for IgnoringMarks {
+impl QueryIngesterLocator for IgnoringMarks {
     fn all(&self) -> IngesterMembershipSnapshot {
         IngesterMembershipSnapshot { marking: BTreeSet::new(), ..self.0.all() }
     }
@@ -67,7 +67,7 @@ impl IngestersForQueries for IgnoringMarks {
         self.0.changed(epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
         self.0.stand_ins(missing)
     }
 

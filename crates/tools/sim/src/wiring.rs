@@ -9,7 +9,7 @@ use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogConfig, CatalogStore};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, ProcessLifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_distributor::{DistributorCount, IngesterRouter, IngesterRouterDeps};
+use flamelake_distributor::{DistributorCountFn, IngesterRouter, IngesterRouterDeps};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
@@ -92,9 +92,8 @@ impl ProcessContext {
             ..CatalogConfig::default()
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
-        let catalog = Arc::new(
-            catalog.with_callbacks_for_format_upgrades(common_format(&self.world, self.release, members), drop),
-        );
+        let catalog =
+            Arc::new(catalog.with_format_negotiation(common_format(&self.world, self.release, members), drop));
         Storage { bucket, catalog, registry }
     }
 
@@ -147,7 +146,7 @@ impl ProcessContext {
     pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut lifecycle = ProcessLifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[ClusterRole::Ingester]).await?;
-        lifecycle.supervise_ring(&cluster);
+        lifecycle.supervise_membership(&cluster);
         let members = Arc::downgrade(&cluster.members());
         let Storage { bucket, catalog, registry } =
             self.storage(move || members.upgrade()?.common_storage_format_version());
@@ -172,7 +171,7 @@ impl ProcessContext {
         };
         let ingester = Ingester::start(&self.name, config, journal, deps).await;
         let ingester = Arc::new(ingester.map_err(|error| format_error_chain(&error))?);
-        self.serve(&cluster, Some(cluster.wrap_ingester_with_admission(Arc::clone(&ingester) as _)));
+        self.serve(&cluster, Some(cluster.gate_pushes_on_membership(Arc::clone(&ingester) as _)));
         lifecycle.supervise_ingester(&ingester, &cluster);
         self.run_member(lifecycle, &cluster, Some(&ingester), stop).await
     }
@@ -181,18 +180,18 @@ impl ProcessContext {
     pub(crate) async fn front(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         let mut lifecycle = ProcessLifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[ClusterRole::Distributor, ClusterRole::Querier]).await?;
-        lifecycle.supervise_ring(&cluster);
+        lifecycle.supervise_membership(&cluster);
         let Storage { bucket, catalog, registry } = self.storage(|| None);
         let routes = IngesterRouterDeps {
             members: cluster.members(),
             clock: Arc::clone(&self.clock),
-            distributors: DistributorCount::single(),
+            distributors: DistributorCountFn::single(),
             registry: registry.clone(),
         };
         let write = IngesterRouter::new(&self.release.distributor_config(&self.world), routes);
         let deps = StoreGatewayDeps {
             symboliser: None,
-            memory: MemoryPressure::unlimited(),
+            memory: MemoryPressure::disabled(),
             bucket,
             clock: Arc::clone(&self.clock),
             registry: registry.clone(),
@@ -266,7 +265,7 @@ impl ProcessContext {
             tokio::select! {
                 biased;
                 ending = stop => cluster.set_should_leave_ring_at_shutdown(ending == Ok(ShutdownMode::Leave)),
-                () = cluster.wait_until_replaced_in_ring() => why = "another process took over its id",
+                () = cluster.wait_for_id_takeover() => why = "another process took over its id",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::ProfileId;
 use flamelake_model::label_name;
 use flamelake_pprof::frame::{
-    Function, LabelledSampleRange, Line, Location, Mapping, ProfileFrame, StringTable, ValueType,
+    Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringTable, ValueType,
 };
 
 /// Builds a profile frame, the server's internal encoding of one profile, for one service. Each call of
@@ -187,7 +187,7 @@ impl Assembler {
                 traces.push(trace);
             }
             let labels = labels.iter().map(|(n, v)| (self.string(n), self.string(v))).collect();
-            groups.push(LabelledSampleRange { labels, samples_start, samples_end: stacks.len() as u32 });
+            groups.push(SameLabelSampleRange { labels, samples_start, samples_end: stacks.len() as u32 });
         }
         if spans.iter().all(|span| *span == 0) {
             spans.clear();
@@ -296,7 +296,7 @@ mod tests {
             .folded_stacks("a;b 4")
             .build();
         assert_eq!(frame.groups.len(), 2);
-        let pod = |group: &LabelledSampleRange| {
+        let pod = |group: &SameLabelSampleRange| {
             let (_, value) = group.labels.iter().find(|(n, _)| frame.strings.get(*n) == "pod").unwrap();
             frame.strings.get(*value).to_owned()
         };

@@ -225,7 +225,7 @@ impl ProfileBuilder {
     }
 
     /// Adds a string that nothing refers to, for example to test language detection.
-    pub fn unreferenced_string(mut self, text: &str) -> Self {
+    pub fn with_unused_string(mut self, text: &str) -> Self {
         self.string(text);
         self
     }

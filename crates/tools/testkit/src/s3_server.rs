@@ -60,7 +60,7 @@ impl S3Server {
             let port = free_port();
             let mut server =
                 Self { program: program.clone(), folder: folder.to_owned(), port, tls: tls.clone(), child: None };
-            if server.restart()? {
+            if server.restart_and_check_ready()? {
                 return Ok(Some(server));
             }
         }
@@ -72,7 +72,7 @@ impl S3Server {
     ///
     /// # Errors
     /// If the process cannot be spawned.
-    pub fn restart(&mut self) -> io::Result<bool> {
+    pub fn restart_and_check_ready(&mut self) -> io::Result<bool> {
         let tls = self.tls.iter().flat_map(|own| [Path::new("--cert"), &own.certificate, Path::new("--key"), &own.key]);
         let child = Command::new(&self.program)
             .args(["--access", TEST_S3_ACCESS_KEY, "--secret", TEST_S3_SECRET_KEY, "--quiet"])

@@ -44,7 +44,7 @@ impl TestObjectStore {
             ObjectStoreKind::Azurite => "azurite",
             ObjectStoreKind::GcsMock => "gcs-mock",
         };
-        if !tools::check_real_clock_or_skip_test(test_name) {
+        if !tools::has_real_clock_or_report_skip(test_name) {
             return None;
         }
         let library = cargo_package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
@@ -67,7 +67,7 @@ impl TestObjectStore {
 
     /// Returns the server flags for connecting to the bucket, without their leading dashes. They include an endpoint
     /// and static credentials.
-    pub fn server_flags(&self) -> impl Iterator<Item = &str> {
+    pub fn flamelake_storage_flags(&self) -> impl Iterator<Item = &str> {
         self.flags.trim_end().split('\t').map(|flag| flag.trim_start_matches('-'))
     }
 }

@@ -41,7 +41,7 @@ pub fn find_python_with_module(test_name: &str, module: &str) -> Option<PathBuf>
 /// `check_arguments`. If it is not found, reports the test as skipped.
 pub fn find_program_or_skip_test(test_name: &str, program_name: &str, check_arguments: &[&str]) -> Option<PathBuf> {
     if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&program_name)
-        && !check_real_clock_or_skip_test(test_name)
+        && !has_real_clock_or_report_skip(test_name)
     {
         return None;
     }
@@ -80,7 +80,7 @@ pub fn faked_clock_offset_seconds() -> i64 {
 ///
 /// Some tests cannot run with a shifted clock. Go programs and file timestamps keep the real time, and Chromium, rustc
 /// and Python's `sleep` stall or fail. A few minutes do no harm, but S3 rejects signatures that are 15 minutes off.
-pub fn check_real_clock_or_skip_test(test_name: &str) -> bool {
+pub fn has_real_clock_or_report_skip(test_name: &str) -> bool {
     let is_real = faked_clock_offset_seconds().abs() <= 600;
     if !is_real {
         report_skipped_test(

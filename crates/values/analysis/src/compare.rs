@@ -3,7 +3,7 @@
 //!
 //! A comparison keeps facts and estimates apart. The change of the total cost is measured. The change of the *workload* (how many requests
 //! or jobs ran, `work` in the code) is estimated, and can be unknown. Each function's cost is divided by its workload, and then tested for
-//! a significant change. The result is a pure function of the [`ProfileSetCosts`] of both sides and of their [`ComparisonTable`].
+//! a significant change. The result is a pure function of the [`ComparisonSide`] of both sides and of their [`ComparisonTable`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
@@ -29,17 +29,17 @@ use flamelake_model::function_series::SelfOrTotal;
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
 pub use self::observations::ProcessFingerprint;
-pub use self::observations::{ComparisonParameters, ProcessCost, ProfileSetCosts};
-pub use self::outcome::{ExcessiveCostGrowth, SlowdownCheckOutcome};
+pub use self::observations::{ComparisonParameters, ComparisonSide, ProcessCost};
+pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{
-    Comparison, CostChangeAtEqualWork, CostGrowthUpperBound, CostlierFunctionWithoutRegression, FunctionCostChange,
-    FunctionCostShares, FunctionWithoutSignificanceTest, MoreRequestsOrSlowerCode, ProfileSetTotals, RegressedFunction,
-    RegressionVerdict, SuspectedRegression, TrafficChangeInferredFromCosts,
+    AmbiguousCostGrowth, Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, EstimatedLoadChange,
+    FunctionCostChange, FunctionCostShares, FunctionWithTooFewProfiles, LoadAdjustedChange, ProfileSetTotals,
+    RegressedFunction, RegressionVerdict, SuspectedRegression,
 };
 use self::review::{Review, is_release, prepare_contrast};
 pub use self::summary::BlamedFunction;
 use self::summary::WORK_NOTED;
-pub use self::table::{ComparisonTable, TIME_SLICES_MAX, TimeSliceOrProcess};
+pub use self::table::{ComparisonRowScope, ComparisonTable, TIME_SLICES_MAX};
 use self::table::{OWN, TOTAL, position};
 use self::totals::compare_totals;
 use self::work::{Estimate, Work, WorkEvidence};
@@ -49,7 +49,7 @@ use crate::judge::call_paths::intersect;
 use crate::judge::contrast::Contrast;
 pub use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::noise::Variance;
-pub use crate::judge::objection::NonRegressionReason;
+pub use crate::judge::objection::RegressionDismissalReason;
 pub use crate::judge::own_code::ApplicationFunctions;
 pub use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::judge::significance::TestResult;
@@ -105,7 +105,7 @@ impl Default for ProfileComparisonOptions {
 /// Compares the profiles before a change (the baseline, `baseline_and_candidate[0]`) with those after it (the candidate,
 /// `baseline_and_candidate[1]`).
 pub fn compare_profile_sets(
-    baseline_and_candidate: [&ProfileSetCosts; 2],
+    baseline_and_candidate: [&ComparisonSide; 2],
     sample_counts: &ComparisonTable,
     context: &ComparisonParameters,
     options: &ProfileComparisonOptions,
@@ -146,10 +146,10 @@ pub fn compare_profile_sets(
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
     found.doubt =
-        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| MoreRequestsOrSlowerCode {
+        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| AmbiguousCostGrowth {
             function: function.to_owned(),
-            growth: growth.additional_cost() / work.kinds[0].growth / sample_counts.totals[0],
-            relative: growth.additional_cost() / growth.expected,
+            growth: growth.excess_over_expected() / work.kinds[0].growth / sample_counts.totals[0],
+            relative: growth.excess_over_expected() / growth.expected,
         });
 
     if let Some(total_change) = found.total_change {
@@ -178,7 +178,7 @@ struct DataShape {
 }
 
 impl DataShape {
-    fn of(sides: [&ProfileSetCosts; 2], table: &ComparisonTable, found: &Comparison) -> Self {
+    fn of(sides: [&ComparisonSide; 2], table: &ComparisonTable, found: &Comparison) -> Self {
         let is_state = found.baseline.reading.measure == AggregationMethod::Average;
         let is_testable = explain_too_few(sides, table, found.same_load).is_none();
         let are_runs = sides.iter().all(|side| side.has_runs());
@@ -222,7 +222,7 @@ fn estimate_work<'a>(
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
     };
     let mut work = Work::new(table, &evidence);
-    let is_long = |side: usize| table.positions_of(TimeSliceOrProcess::Slice(side)).count() >= 2 * PROFILES_MIN;
+    let is_long = |side: usize| table.positions_of(ComparisonRowScope::Slice(side)).count() >= 2 * PROFILES_MIN;
     work.skips_warm_up = data.has_history && setup.has_two_selections && is_long(0) && is_long(1);
     work
 }
@@ -292,7 +292,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
             "Costs are compared as they were measured. If both sides did the same work, compare for the same load.";
         found.notes.push(QueryResultCaveat::new("work_uncertain", text));
     }
-    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, TimeSliceOrProcess::Process(_)));
+    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowScope::Process(_)));
     if noise.process_weight > 0.0 && !has_peers && found.changed_count > 0 {
         let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
         found.notes.push(QueryResultCaveat::new("single_processes", text));
@@ -330,7 +330,7 @@ impl RowWriter<'_> {
             let [baseline, candidate] = self.shares(*estimate, self.options.by);
             let function = self.work.name(*estimate);
             let reason = reason.clone();
-            FunctionWithoutSignificanceTest {
+            FunctionWithTooFewProfiles {
                 function,
                 baseline,
                 candidate,
@@ -377,14 +377,14 @@ impl RowWriter<'_> {
             relative: (baseline > 0.0).then(|| change / baseline),
             p: test.result.p,
             p_adjusted: test.p_adjusted,
-            same_work: CostChangeAtEqualWork { low, high, ..self.to_same_work(test.estimate) },
+            same_work: LoadAdjustedChange { low, high, ..self.to_same_work(test.estimate) },
         }
     }
 
-    fn to_same_work(&self, estimate: Estimate) -> CostChangeAtEqualWork {
+    fn to_same_work(&self, estimate: Estimate) -> LoadAdjustedChange {
         let format = |fraction: f64| format_aggregated_value(fraction.abs() * self.whole, &self.unit);
         let change = round(estimate.change());
-        CostChangeAtEqualWork {
+        LoadAdjustedChange {
             change,
             low: change,
             high: change,

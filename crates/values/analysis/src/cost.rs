@@ -3,7 +3,7 @@
 use std::iter::Sum;
 use std::ops::AddAssign;
 
-use flamelake_model::function_series::FunctionPoint;
+use flamelake_model::function_series::FunctionSeriesPoint;
 
 use crate::reading::AggregatedProfileValue;
 use crate::report::CostWithShareOfTotal;
@@ -64,7 +64,7 @@ pub struct SelfAndTotalCost {
 impl SelfAndTotalCost {
     /// Creates a function's self and total cost from the sums of stored values in `point`. `profile_weight` is the factor that converts
     /// these sums to a rate or an average, such as cores.
-    pub(crate) fn from_function_point(point: &FunctionPoint, profile_weight: f64) -> Self {
+    pub(crate) fn from_function_point(point: &FunctionSeriesPoint, profile_weight: f64) -> Self {
         Self {
             own: SampleCost::from_sample_sum_and_multiplier(point.self_value, profile_weight),
             total: SampleCost::from_sample_sum_and_multiplier(point.total, profile_weight),

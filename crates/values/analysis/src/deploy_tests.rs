@@ -11,14 +11,14 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    Comparison, ComparisonParameters, ComparisonTable, ProcessCost, ProfileComparisonOptions, ProfileSetCosts,
-    TIME_SLICES_MAX, TimeSliceOrProcess, compare_profile_sets,
+    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSide, ComparisonTable, ProcessCost,
+    ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_recording};
 use crate::watch::{
-    MeasuredResource, PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression,
-    RegressionSearch, ServiceProcesses, TimeSpan,
+    MeasuredResource, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression, RegressionSearch,
+    ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS,
 };
 
 const PROFILES_PER_MINUTE: usize = 4;
@@ -125,20 +125,20 @@ impl Deploy {
             by_time.sort_by_key(|profile| profile.at_ms);
             for slice in by_time.chunks(2 * (profiles.len() / 2).div_ceil(TIME_SLICES_MAX)) {
                 table.add_row(
-                    TimeSliceOrProcess::Slice(side),
+                    ComparisonRowScope::Slice(side),
                     &[self.merge(slice).into()],
                     slice.len() as i64 * self.profile_ms(),
                 );
             }
             for pod in profiles.chunk_by(|left, right| left.labels == right.labels) {
-                table.add_row(TimeSliceOrProcess::Process(side), &[self.merge(pod).into()], 0);
+                table.add_row(ComparisonRowScope::Process(side), &[self.merge(pod).into()], 0);
             }
         }
         let sides = [0, 1].map(|side| self.observe(side, &selected[side]));
         compare_profile_sets(sides.each_ref(), &table, &setup, &ProfileComparisonOptions::default())
     }
 
-    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ProfileSetCosts {
+    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparisonSide {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
             let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
             let sum = levels.iter().sum();
@@ -159,7 +159,7 @@ impl Deploy {
             together: sum / 1e9 / seconds,
             ..AggregatedProfileValue::default()
         };
-        ProfileSetCosts { reading: Some(reading), processes, ..ProfileSetCosts::default() }
+        ComparisonSide { reading: Some(reading), processes, ..ComparisonSide::default() }
     }
 
     fn to_point(&self, cell: &[RecordedProfile]) -> ProcessUsagePoint {
@@ -174,16 +174,14 @@ impl Deploy {
 
     fn watch(&self) -> Vec<Regression> {
         let to_process = |own: &[RecordedProfile]| {
-            let cells = own.chunk_by(|left, right| {
-                left.at_ms / PROCESS_COST_TIME_STEP_MS == right.at_ms / PROCESS_COST_TIME_STEP_MS
-            });
+            let cells = own.chunk_by(|left, right| left.at_ms / USAGE_INTERVAL_MS == right.at_ms / USAGE_INTERVAL_MS);
             ProcessUsageHistory {
                 labels: own[0].labels.clone(),
                 points: cells.map(|cell| self.to_point(cell)).collect(),
             }
         };
         let processes = self.profiles.chunk_by(|left, right| left.labels == right.labels).map(to_process).collect();
-        let fleet = ServiceProcesses::new(Selector::all(), processes, &["version".to_owned()]);
+        let fleet = ServiceUsageHistory::new(Selector::all(), processes, &["version".to_owned()]);
         let mut search = RegressionSearch {
             subject: MeasuredResource::Cpu,
             span: fleet.span().unwrap(),
@@ -194,7 +192,7 @@ impl Deploy {
             rollouts: Vec::new(),
         };
         // An empty tree for own code makes the search guess own code from function names.
-        search.search_all_environments(&fleet, &|part| {
+        search.scan_service(&fleet, &|part| {
             if part.is_own_only { Tree::new() } else { self.merge(&self.select(part)) }
         });
         search.regressions
@@ -255,7 +253,7 @@ fn own_code_is_named_and_the_library_explains_it() {
         let deploy = Deploy { weight: 10.0, ..Deploy::cut(fault, [MINUTES; 2], 8, 0) };
         let findings = deploy.watch();
         let [finding] = &findings[..] else { panic!("{fault} must have one finding: {findings:?}") };
-        let text = finding.growth_and_summary(MeasuredResource::Cpu, 0.0).summary;
+        let text = finding.estimate_impact(MeasuredResource::Cpu, 0.0).summary;
         assert!(text.starts_with(function) && text.contains("for all pods") && text.contains(library), "{text}");
         assert!(
             finding.basis.starts_with("Measured per pod: ") && finding.basis.ends_with("with 2 pods."),

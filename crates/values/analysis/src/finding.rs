@@ -179,7 +179,7 @@ pub struct FindingList {
     /// Number of matching findings before the limit was applied.
     pub total: usize,
     /// How many services and releases the server has checked for findings so far.
-    pub checked: ProgressOfBackgroundChecks,
+    pub checked: FindingScanProgress,
     /// A sentence that states the prices assumed for `cost_per_year`.
     pub price_note: String,
     /// The prices assumed for `cost_per_year`.
@@ -191,7 +191,7 @@ pub struct FindingList {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Checked")]
-pub struct ProgressOfBackgroundChecks {
+pub struct FindingScanProgress {
     /// Whether the background checks for findings are enabled for the tenant.
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
@@ -241,7 +241,7 @@ pub enum ReleaseVerdict {
 
 impl ReleaseVerdict {
     /// Whether the verdict is `Pass` or `Fail`.
-    pub fn has_passed_or_failed(self) -> bool {
+    pub fn is_conclusive(self) -> bool {
         matches!(self, Self::Pass | Self::Fail)
     }
 }
@@ -303,7 +303,7 @@ pub struct Release {
 /// `pending`. It is `not_judged` instead if the service has no version label, or is not checked for findings in the background.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
-pub struct ReleaseList {
+pub struct ReleasesResponse {
     /// The newest release comes first.
     pub releases: Vec<Release>,
     /// Number of matching releases before the limit was applied.

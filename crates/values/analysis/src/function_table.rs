@@ -8,9 +8,9 @@ use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult, S
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 
-use crate::reading::ProfileWeight;
 use crate::cost::{SampleCost, SelfAndTotalCost};
 use crate::reading::AggregatedProfileValue;
+use crate::reading::ProfileWeight;
 use crate::report::{BinaryWithoutSymbolsRow, FunctionRow, PackageRow};
 use crate::shell::quote_for_shell;
 
@@ -27,7 +27,7 @@ pub struct FunctionCostTable {
 
 /// The costliest rows of a table up to a limit, and the number of rows before that limit was applied.
 #[derive(Debug, Default)]
-pub struct Ranking<T> {
+pub struct TopRows<T> {
     /// The rows within the limit, the costliest first.
     pub rows: Vec<T>,
     /// The number of rows before the limit was applied.
@@ -79,7 +79,7 @@ impl FunctionCostTable {
         rank_by: SelfOrTotal,
         max_rows: usize,
         total_cost: &AggregatedProfileValue,
-    ) -> Ranking<FunctionRow> {
+    ) -> TopRows<FunctionRow> {
         let mut ranked: Vec<(&String, &SelfAndTotalCost)> =
             self.costs.iter().filter(|(name, _)| selector.matches(name)).collect();
         let key = |costs: &SelfAndTotalCost| match rank_by {
@@ -103,12 +103,12 @@ impl FunctionCostTable {
             total: costs.total.with_share_of(total_cost),
             ..FunctionRow::default()
         };
-        Ranking { rows: ranked.iter().map(row).collect(), found }
+        TopRows { rows: ranked.iter().map(row).collect(), found }
     }
 
     /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0;
     /// [`add_service_counts_to_rows`] fills it.
-    pub fn rank_packages(&self, max_rows: usize, total_cost: &AggregatedProfileValue) -> Ranking<PackageRow> {
+    pub fn rank_packages(&self, max_rows: usize, total_cost: &AggregatedProfileValue) -> TopRows<PackageRow> {
         let mut packages: BTreeMap<&str, SampleCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             *packages.entry(package_of(name)).or_default() += costs.own;
@@ -120,7 +120,7 @@ impl FunctionCostTable {
             own: cost.with_share_of(total_cost),
             services: 0,
         };
-        Ranking { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
+        TopRows { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
     }
 
     /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
@@ -181,7 +181,7 @@ pub fn add_service_counts_to_rows(
 #[cfg(test)]
 mod tests {
     use flamelake_model::TimestampMs;
-    use flamelake_model::function_series::{FunctionPoint, FunctionTimeSeries};
+    use flamelake_model::function_series::{FunctionSeriesPoint, FunctionTimeSeries};
 
     use super::*;
     use crate::report::tests::cores;
@@ -191,7 +191,7 @@ mod tests {
         let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| FunctionTimeSeries {
             group: vec![Some(service.to_owned())],
             function: function.to_owned(),
-            points: vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }],
+            points: vec![FunctionSeriesPoint { timestamp: TimestampMs(1), self_value, total }],
         };
         FunctionSeriesResult { functions: functions.iter().map(series).collect(), totals: Vec::new() }
     }
@@ -199,7 +199,7 @@ mod tests {
     fn sums(part: &FunctionSeriesResult) -> SelfAndTotalByFunction {
         let rows =
             part.functions.iter().map(|it| (it.function.as_str(), [it.points[0].self_value, it.points[0].total]));
-        SelfAndTotalByFunction::new(rows).unwrap()
+        SelfAndTotalByFunction::try_from_sorted(rows).unwrap()
     }
 
     #[test]

@@ -20,8 +20,8 @@ use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
 pub use self::go_frames::function_regexes_for_benchmarked_modules;
 use crate::amount::format_aggregated_value;
 use crate::compare::{
-    ApplicationFunctions, Comparison, ComparisonParameters, ComparisonTable, ProcessCost, ProfileComparisonOptions,
-    ProfileSetCosts, SlowdownCheckOutcome, TimeSliceOrProcess, compare_profile_sets,
+    ApplicationFunctions, Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSide, ComparisonTable,
+    ProcessCost, ProfileComparisonOptions, RegressionCheckOutcome, compare_profile_sets,
 };
 use crate::judge::subject::MeasuredResource;
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
@@ -116,7 +116,7 @@ pub fn compare_benchmark_runs(
         let comparison = compare_runs(&benchmark, setup, &comparison_setup);
         let outcome = comparison.check_cost_growth_limit(setup.bound);
         let function = match outcome {
-            SlowdownCheckOutcome::Slower(failure) => {
+            RegressionCheckOutcome::Slower(failure) => {
                 failure.function.or(comparison.suspicion.as_ref().map(|it| &*it.function))
             }
             _ => None,
@@ -173,8 +173,8 @@ impl BenchmarkCheckReport {
 fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64) -> Ordering {
     let rank = |benchmark: &BenchmarkReport| {
         let outcome = match benchmark.comparison.check_cost_growth_limit(bound) {
-            SlowdownCheckOutcome::Slower(_) => 0,
-            SlowdownCheckOutcome::NotSlower(_) => 2,
+            RegressionCheckOutcome::Slower(_) => 0,
+            RegressionCheckOutcome::NotSlower(_) => 2,
             _ => 1,
         };
         (outcome, benchmark.name.ends_with(go_frames::OUTSIDE), benchmark.function.is_empty())
@@ -197,7 +197,7 @@ fn compare_runs(
         ComparisonTable::new(&benchmark.runs.each_ref().map(merge), comparison_setup.typical_value_per_sample());
     table.set_application_functions(setup.own_code.clone());
     for (side, runs) in benchmark.runs.iter().enumerate() {
-        runs.iter().for_each(|run| table.add_row(TimeSliceOrProcess::Slice(side), &[run.filtered.clone().into()], 1));
+        runs.iter().for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1));
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], setup));
     let options = ProfileComparisonOptions { same_load: true, ..ProfileComparisonOptions::default() };
@@ -205,7 +205,7 @@ fn compare_runs(
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettings) -> ProfileSetCosts {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettings) -> ComparisonSide {
     let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
@@ -228,7 +228,7 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettin
         ..AggregatedProfileValue::default()
     };
     let name = ["baseline", "candidate"][side].to_owned();
-    ProfileSetCosts { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
+    ComparisonSide { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
 }
 
 #[cfg(test)]

@@ -158,7 +158,7 @@ impl<'a> Measurement<'a> {
 
 /// A kind of measurement, and the stored types that hold it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MeasurementKind {
+pub struct ProfileTypeGroup {
     /// The name of the kind, such as `cpu`. Passing it to [`resolve_profile_types`] returns `types`.
     pub name: String,
     /// The IDs of the stored profile types that hold this kind of measurement. Never empty.
@@ -167,7 +167,7 @@ pub struct MeasurementKind {
 
 /// Groups profile type IDs by what they measure, such as CPU time or memory in use. The well-known kinds of measurement come first, in a
 /// fixed order.
-pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKind> {
+pub fn group_equivalent_profile_types(profile_types: &[String]) -> Vec<ProfileTypeGroup> {
     let mut kinds: BTreeMap<Measurement<'_>, Vec<String>> = BTreeMap::new();
     for id in profile_types {
         kinds.entry(Measurement::of(id)).or_default().push(id.clone());
@@ -180,14 +180,14 @@ pub fn group_types_by_measurement(profile_types: &[String]) -> Vec<MeasurementKi
             if is_unique { short } else { parts.join(":") }
         }
     };
-    kinds.into_iter().map(|(measurement, types)| MeasurementKind { name: name(measurement, &types), types }).collect()
+    kinds.into_iter().map(|(measurement, types)| ProfileTypeGroup { name: name(measurement, &types), types }).collect()
 }
 
 /// The error for a name that matches several kinds of measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmbiguousProfileType {
     /// The kinds that the name matches.
-    pub candidates: Vec<MeasurementKind>,
+    pub candidates: Vec<ProfileTypeGroup>,
 }
 
 /// Returns the profile type IDs among `stored_types` that the user's input `requested_name` refers to. They all measure the same thing. The
@@ -238,10 +238,10 @@ pub fn resolve_profile_types(
         ],
     };
     let found = candidates.into_iter().find(|found| !found.is_empty()).unwrap_or_default();
-    match group_types_by_measurement(&found).len() {
+    match group_equivalent_profile_types(&found).len() {
         0 | 1 => Ok(found),
         _ => Err(AmbiguousProfileType {
-            candidates: group_types_by_measurement(stored_types)
+            candidates: group_equivalent_profile_types(stored_types)
                 .into_iter()
                 .filter(|kind| kind.types.iter().any(|id| found.contains(id)))
                 .collect(),
@@ -257,14 +257,14 @@ pub fn most_common_profile_type(kind_name: &str) -> &'static str {
 
 /// Checks whether `stored_types` lack the well-known kind of measurement `kind_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
-pub fn default_type_for_missing_measurement(kind_name: &str, stored_types: &[String]) -> Option<&'static str> {
+pub fn default_profile_type_if_absent(kind_name: &str, stored_types: &[String]) -> Option<&'static str> {
     Known::named(kind_name)
         .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
         .map(|known| known.usual)
 }
 
 /// Returns a warning if `requested_name` requests memory in use, but was resolved to `resolved_types` that measure allocations.
-pub fn warning_if_allocations_replace_inuse(requested_name: &str, resolved_types: &[String]) -> Option<&'static str> {
+pub fn allocation_fallback_warning(requested_name: &str, resolved_types: &[String]) -> Option<&'static str> {
     let wants_use = Known::named(requested_name).is_some_and(|known| known.names[0] == "memory");
     (wants_use && resolved_types.first().is_some_and(|id| !is_gauge_profile_type(id))).then_some(
         "These are allocations, not memory in use, which the selection does not measure. Most allocated memory is soon freed, so they \
@@ -286,7 +286,7 @@ pub fn is_same_or_similar_measurement(queried_type: &str, other_type: &str) -> b
 
 /// Whether the two profile types are duplicate measurements of the same thing, and `profile_type` is the better one. If a process stores
 /// both, only `profile_type` should be read.
-pub fn is_better_source_of_measurement(profile_type: &str, other_type: &str) -> bool {
+pub fn supersedes_profile_type(profile_type: &str, other_type: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");

@@ -4,7 +4,7 @@
 //! tests of both read the cases in `testdata/moments.json`.
 
 use chrono::{DateTime, Datelike as _, NaiveDate, NaiveTime, Timelike as _};
-use flamelake_model::multiply_decimal;
+use flamelake_model::multiply_decimal_floor;
 
 const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND;
@@ -113,7 +113,7 @@ fn parse_span(text: &str) -> Option<i128> {
         let (number, after) = rest.split_at(rest.find(|char: char| !char.is_ascii_digit() && char != '.')?);
         let after = after.trim_start();
         let (unit, after) = after.split_at(after.find(|char: char| !char.is_alphabetic()).unwrap_or(after.len()));
-        sum = Some(sum.unwrap_or(0) + i128::from(multiply_decimal(number, unit_ns(unit)?)?));
+        sum = Some(sum.unwrap_or(0) + i128::from(multiply_decimal_floor(number, unit_ns(unit)?)?));
         rest = after.trim_start();
     }
     sum

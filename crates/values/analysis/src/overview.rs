@@ -12,8 +12,8 @@ pub mod topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use self::level::DeviationFromTimeSeriesMedian;
-use self::topic::ServiceOverviewTopic;
+use self::level::BaselineDeviation;
+use self::topic::ProfileCategory;
 use crate::finding::{Finding, Release};
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
 use crate::report::SourceFileLine;
@@ -37,7 +37,7 @@ pub struct ServiceOverviewResponse {
     /// statistical test.
     pub leads: Vec<InvestigationHint>,
     /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
-    pub kinds: Vec<MeasurementOverview>,
+    pub kinds: Vec<ProfileTypeOverview>,
     /// The costliest endpoints.
     pub endpoints: Vec<EndpointOrPodCosts>,
     /// The costliest pods. If the profiles have no pod label, instances or hosts are listed instead.
@@ -88,9 +88,9 @@ pub struct InvestigationHint {
 /// The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindOverview")]
-pub struct MeasurementOverview {
+pub struct ProfileTypeOverview {
     /// The category of the measurement, such as CPU, waiting or memory.
-    pub topic: ServiceOverviewTopic,
+    pub topic: ProfileCategory,
     /// The display name of the measurement.
     pub title: String,
     /// The rate, average or sum over the whole range.
@@ -105,7 +105,7 @@ pub struct MeasurementOverview {
     /// third of the requested range is used. `None` if there are too few profiles.
     pub usual: Option<f64>,
     /// The periods in which the series differs from `usual`, the largest difference first.
-    pub deviations: Vec<DeviationFromTimeSeriesMedian>,
+    pub deviations: Vec<BaselineDeviation>,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
     /// the function calls. If no such function is found, all functions are considered.
     pub functions: Vec<FunctionWithHottestLine>,
@@ -156,7 +156,7 @@ pub struct MissingProfileKind {
     /// The value of `service_name`.
     pub service: String,
     /// The category of measurement, such as waiting or memory, for which the service has no profiles.
-    pub topic: ServiceOverviewTopic,
+    pub topic: ProfileCategory,
     /// How to enable these profiles in the service's SDK. Backticks enclose code.
     pub text: String,
 }
@@ -172,7 +172,7 @@ pub struct TraceReport {
     pub summary: String,
     /// The samples of the request, with one entry per service and kind of measurement. Entries for CPU time come first. Within a kind, the
     /// largest entry comes first.
-    pub parts: Vec<TraceSamplesInService>,
+    pub parts: Vec<ServiceTraceSummary>,
     /// What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the
     /// services waited for in the whole range.
     pub waits: Vec<InvestigationHint>,
@@ -185,7 +185,7 @@ pub struct TraceReport {
 /// The samples of a request in one service and one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TracePart")]
-pub struct TraceSamplesInService {
+pub struct ServiceTraceSummary {
     /// The display name of the kind of measurement.
     pub title: String,
     /// The endpoint of most of the samples. It can be empty.

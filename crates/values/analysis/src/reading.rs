@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    COMBINED_PROCESSES_LABEL, GroupByValues, PROCESS_POOL_WEIGHT_SCALE, PushSummaries, SampleSumsOfLabelGroup,
+    GroupByValues, POOL_WEIGHT_FIXED_POINT_SCALE, PROCESS_POOL_LABEL, PushSummaries, SampleSumsOfLabelGroup,
 };
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
@@ -35,7 +35,7 @@ use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, len
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
 use self::twins::twins_note;
-pub use self::weight_groups::ProfilesWithSameScaleFactor;
+pub use self::weight_groups::EqualWeightProfiles;
 use self::weight_groups::weigh_snapshots;
 pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
 use crate::amount::{format_aggregated_value, format_value};
@@ -132,7 +132,7 @@ impl QueryResultCaveat {
 
 /// The profiles of one type that one process pushed: when it pushed them, and what their sample values add up to.
 #[derive(Clone, Debug)]
-pub struct PushHistoryOfProcess {
+pub struct ProcessPushHistory {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
     /// profile type, are left out.
     pub labels: Labels,
@@ -171,7 +171,7 @@ struct Cohort {
 /// and `cohorts` has the indexes of those that contribute.
 #[derive(Debug, Default)]
 struct GroupTally {
-    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::processes`.
+    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::push_histories`.
     /// The second selects an entry in that process's `groups`.
     members: Vec<(usize, usize)>,
     cohorts: BTreeSet<usize>,
@@ -208,7 +208,7 @@ pub struct AggregatedProfileValues {
     sample_labels: SampleLabelNames,
     /// Number of profile types that were read.
     parts: usize,
-    processes: Vec<PushHistoryOfProcess>,
+    processes: Vec<ProcessPushHistory>,
     /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
     /// length of these spans.
     spans: Vec<(i64, i64)>,
@@ -226,8 +226,8 @@ impl AggregatedProfileValues {
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
     pub fn new(push_summaries: Vec<PushSummaries>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
-        let are_states = is_gauge_profile_type(&profile_type.to_string())
-            || push_summaries.iter().any(|part| part.has_states);
+        let are_states =
+            is_gauge_profile_type(&profile_type.to_string()) || push_summaries.iter().any(|part| part.has_states);
         let part_count = push_summaries.len();
         let mut processes = Vec::new();
         for (part, coverage) in push_summaries.into_iter().enumerate() {
@@ -235,10 +235,10 @@ impl AggregatedProfileValues {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,
                 // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
-                let weights = [COMBINED_PROCESSES_LABEL, label_name::LABEL_MARKING_HOURLY_SUMS]
+                let weights = [PROCESS_POOL_LABEL, label_name::LABEL_MARKING_HOURLY_SUMS]
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
-                    [Some(weight), _] => hold_pool(&process.summaries, weight / PROCESS_POOL_WEIGHT_SCALE),
+                    [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_WEIGHT_FIXED_POINT_SCALE),
                     [_, Some(percent)] => hold_hourly(
                         &process.summaries,
                         if are_states || percent == 0.0 { 1.0 } else { percent / 100.0 },
@@ -248,7 +248,7 @@ impl AggregatedProfileValues {
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);
                 }
-                PushHistoryOfProcess {
+                ProcessPushHistory {
                     labels: process.labels,
                     periods,
                     part,
@@ -336,7 +336,7 @@ impl AggregatedProfileValues {
     }
 
     /// The processes that pushed the selected profiles.
-    pub fn processes(&self) -> &[PushHistoryOfProcess] {
+    pub fn push_histories(&self) -> &[ProcessPushHistory] {
         &self.processes
     }
 
@@ -353,7 +353,7 @@ impl AggregatedProfileValues {
     /// Whether the list of processes includes pools. A pool is a precomputed sum over many similar processes, which is listed as
     /// if it were one process. Pools support rates but not averages, and a query cannot select an individual process within a pool.
     pub fn has_sums_over_multiple_processes(&self) -> bool {
-        self.processes.iter().any(|process| process.labels.get(COMBINED_PROCESSES_LABEL).is_some())
+        self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
     }
 
     /// Returns, for each service, the names of the labels whose values differ between the samples of one push, such as `handler`.
@@ -362,7 +362,7 @@ impl AggregatedProfileValues {
     }
 
     /// Returns the caveats that a reader of the numbers needs, such as gaps in the profiles or an active sampling rule.
-    pub fn notes(&self) -> Vec<QueryResultCaveat> {
+    pub fn caveats(&self) -> Vec<QueryResultCaveat> {
         let range = self.steps.range();
         let range_ms = range.end().0.saturating_sub(range.start().0) as f64;
         let covered_ms = length(&self.spans) as f64;
@@ -398,7 +398,7 @@ impl AggregatedProfileValues {
     fn note_short_profiles(&self) -> Option<QueryResultCaveat> {
         let periods = self.processes.iter().flat_map(|process| &process.periods);
         let (sum, weighted) = periods.fold((0.0, 0.0), |(sum, weighted), period| {
-            (sum + period.sum as f64, weighted + period.extrapolated_sum())
+            (sum + period.sum as f64, weighted + period.sum_extrapolated_over_gaps())
         });
         let text = || {
             let part = format_percent(sum / weighted);
@@ -415,14 +415,14 @@ impl AggregatedProfileValues {
     fn contributions<'a>(
         &'a self,
         tally: &'a GroupTally,
-    ) -> impl Iterator<Item = (&'a PushHistoryOfProcess, &'a ConsecutivePushes, i64)> {
+    ) -> impl Iterator<Item = (&'a ProcessPushHistory, &'a ConsecutivePushes, i64)> {
         tally.members.iter().flat_map(|&(process, group)| {
             let process = &self.processes[process];
             process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.periods[at as usize], sum))
         })
     }
 
-    fn weight(&self, process: &PushHistoryOfProcess, period: &ConsecutivePushes) -> f64 {
+    fn weight(&self, process: &ProcessPushHistory, period: &ConsecutivePushes) -> f64 {
         if self.measure == AggregationMethod::Average { process.snapshot_weight } else { period.weight }
     }
 

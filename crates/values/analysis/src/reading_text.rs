@@ -34,7 +34,7 @@ pub fn is_average_of_several_processes(reading: &AggregatedProfileValue) -> bool
 
 /// Returns the whole number that represents a result in the profile type's own unit, such as bytes or nanoseconds. For an average, such as
 /// memory in use, it is `aggregated_value` rounded. For a rate or a sum, it is `sample_sum`, the sum of the stored sample values.
-pub fn rounded_average_or_sample_sum(measure: AggregationMethod, sample_sum: i64, aggregated_value: f64) -> i64 {
+pub fn value_in_sample_unit(measure: AggregationMethod, sample_sum: i64, aggregated_value: f64) -> i64 {
     if measure == AggregationMethod::Average { aggregated_value.round() as i64 } else { sample_sum }
 }
 
@@ -63,7 +63,7 @@ mod tests {
         assert_eq!(format_aggregation_details(&heap(2.5), "bytes"), " per process (2.50KiB in 2.5 processes together)");
         assert_eq!(
             [AggregationMethod::Rate, AggregationMethod::Average, AggregationMethod::Sum]
-                .map(|of| rounded_average_or_sample_sum(of, 40, 9.9)),
+                .map(|of| value_in_sample_unit(of, 40, 9.9)),
             [40, 10, 40]
         );
     }

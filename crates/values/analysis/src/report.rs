@@ -326,7 +326,7 @@ pub struct Flamebearer {
 #[schemars(rename = "KindList")]
 pub struct MeasurementKindList {
     /// The kinds of measurement in the selected profiles, the most common kinds first.
-    pub kinds: Vec<MeasurementKindRow>,
+    pub kinds: Vec<ProfileTypeGroupRow>,
     /// Caveats about the list.
     #[serde(default)]
     pub notes: Vec<QueryResultCaveat>,
@@ -335,7 +335,7 @@ pub struct MeasurementKindList {
 /// One kind of measurement, such as `cpu`, and the profile types that contain it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindRow")]
-pub struct MeasurementKindRow {
+pub struct ProfileTypeGroupRow {
     /// The name of the kind of measurement, such as `cpu`. A query accepts it in place of a profile type ID.
     pub name: String,
     /// The IDs of the profile types that a query for `name` reads.

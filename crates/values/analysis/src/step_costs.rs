@@ -154,7 +154,7 @@ pub(crate) fn scale_series_by_share(
 #[cfg(test)]
 mod tests {
     use flamelake_model::function_series::{
-        AllFunctionsTotalSeries, FunctionPoint, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+        AllFunctionsTotalSeries, FunctionSeriesPoint, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
     };
 
     use super::*;
@@ -163,7 +163,7 @@ mod tests {
     fn part(pod: &str, end_ms: i64, own: i64, total: i64) -> FunctionSeriesResult {
         let group = vec![Some(pod.to_owned())];
         let timestamp = TimestampMs(end_ms);
-        let points = vec![FunctionPoint { timestamp, self_value: own, total }];
+        let points = vec![FunctionSeriesPoint { timestamp, self_value: own, total }];
         FunctionSeriesResult {
             functions: vec![FunctionTimeSeries { group: group.clone(), function: "f".to_owned(), points }],
             totals: vec![AllFunctionsTotalSeries {

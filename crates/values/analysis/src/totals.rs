@@ -89,10 +89,8 @@ impl FilteredProfileAggregates {
     /// Returns the sum of the stored sample values in each time step of the chart. `group_filter` selects the samples by the values of their
     /// group-by labels. With `None`, all groups count.
     pub fn sample_sums_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<Option<i64>> {
-        let sums = group_filter.map_or_else(
-            || self.readings.ungrouped_sample_sums_by_step(),
-            |group| self.readings.sample_sum_series_for_group(group),
-        );
+        let sums = group_filter
+            .map_or_else(|| self.readings.raw_sums_by_step(), |group| self.readings.sample_sum_series_for_group(group));
         let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {
             return sums;
         };
@@ -102,12 +100,12 @@ impl FilteredProfileAggregates {
 
     /// Returns the caveats about the rate or average, such as gaps in the profiles. A query for certain spans or traces returns plain sums,
     /// so it has no such caveats.
-    pub fn notes(&self) -> Vec<QueryResultCaveat> {
-        if matches!(self.samples, IncludedSamples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
+    pub fn caveats(&self) -> Vec<QueryResultCaveat> {
+        if matches!(self.samples, IncludedSamples::Spans { .. }) { Vec::new() } else { self.readings.caveats() }
     }
 
     /// Returns a note on how much of the cost the stack filter keeps, or `None` if it keeps everything.
-    pub fn stack_filter_note(&self) -> Option<QueryResultCaveat> {
+    pub fn stack_filter_caveat(&self) -> Option<QueryResultCaveat> {
         let IncludedSamples::Stacks { kept, all } = &self.samples else { return None };
         let kept = kept.total(None);
         let all = all.total(None);

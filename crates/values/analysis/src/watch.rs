@@ -1,6 +1,6 @@
 //! The rules of the *watch*, the background job that checks services for regressions, leaks and outliers (docs/design/findings.md).
 //!
-//! Each rule starts from a [`ServiceProcesses`], which holds the total cost of each process of a service over time. When a rule needs call
+//! Each rule starts from a [`ServiceUsageHistory`], which holds the total cost of each process of a service over time. When a rule needs call
 //! stacks, it passes a [`ProfileSelection`] to its caller, which reads them. The module `judge` provides the statistical tests for
 //! releases, sudden changes, slow drifts and outliers.
 //!
@@ -18,8 +18,8 @@ mod outlier;
 
 pub use self::fleet::IntervalIndex;
 pub use self::fleet::{
-    DeployedVersion, PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection,
-    ReadCallTreeFn, ServiceProcesses, TimeSpan, environment_name_from_labels,
+    DeployedVersion, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory,
+    TimeSpan, USAGE_INTERVAL_MS, environment_name_from_labels,
 };
 pub use self::leak::{InsufficientHistoryError, LeakCandidateSnapshots, UsageByInterval};
 pub use self::leak::{
@@ -30,7 +30,7 @@ pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::RegressionImpact;
 pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 pub use self::requests::RequestRateSeries;
-pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_SOAK_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
+pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
 pub use crate::judge::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason};
 pub use crate::judge::subject::DisplayRate;
 pub use crate::judge::subject::MeasuredResource;

@@ -22,7 +22,7 @@ const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 /// A call tree with two numbers per stack. One is the plain sum of its stored values. The other is its weighted value, which is its
 /// contribution to a rate or an average.
 #[derive(Debug, Default)]
-pub struct WeightedTree {
+pub struct WeightedCallTree {
     sums: Tree,
     /// The self value of each node of `sums`, multiplied by the weights of its profiles, in multiples of `unit`. Node 0 is the root.
     ///
@@ -35,7 +35,7 @@ pub struct WeightedTree {
     factor: Option<f64>,
 }
 
-impl WeightedTree {
+impl WeightedCallTree {
     /// Adds the tree of some profiles, which all have the weight `factor`.
     pub fn add_tree_with_weight(&mut self, tree: Tree, factor: f64) {
         if tree.is_empty() {
@@ -94,7 +94,7 @@ impl WeightedTree {
     }
 }
 
-/// Lays out the result of [`WeightedTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
+/// Lays out the result of [`WeightedCallTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
 pub fn tree_to_flame_graph(tree: &Tree, tree_value_scale_factor: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
     tree_view_to_flame_graph(&tree.view(max_nodes), tree_value_scale_factor)
 }
@@ -121,8 +121,8 @@ pub fn to_integer_weights_and_scale(fractional_weights: &[f64], sample_sum_max: 
     if let [only] = fractional_weights {
         return Some(IntegerWeights { weights: vec![1], scale: *only });
     }
-    let scale = fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64
-        / (i64::MAX / 4) as f64;
+    let scale =
+        fractional_weights.iter().copied().reduce(f64::max)? * sample_sum_max.max(1) as f64 / (i64::MAX / 4) as f64;
     let weight =
         |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
     Some(IntegerWeights { weights: fractional_weights.iter().map(weight).collect::<Option<_>>()?, scale })
@@ -130,7 +130,7 @@ pub fn to_integer_weights_and_scale(fractional_weights: &[f64], sample_sum_max: 
 
 /// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges
 /// instead of the bar's width. Rounding then cannot push a bar outside its parent.
-pub fn scale_down_for_javascript(flame_graph: ScaledFlameGraph) -> ScaledFlameGraph {
+pub fn fit_to_js_safe_integers(flame_graph: ScaledFlameGraph) -> ScaledFlameGraph {
     let ScaledFlameGraph { mut flamebearer, scale } = flame_graph;
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
     flamebearer.num_ticks /= divisor;

@@ -20,7 +20,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, IntegerVisitor, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
 
 /// A JSON file is refused if it is more than this many times as large as the size limit of a decoded profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -166,7 +166,7 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, FormatError> {
+) -> Result<Vec<IncomingSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::truncate_for_error;
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
 
 const VERSION: u32 = 1;
 
@@ -46,7 +46,7 @@ pub(crate) fn series(
     text: &str,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, FormatError> {
+) -> Result<Vec<IncomingSeries>, FormatError> {
     let document: Document = serde_json::from_str(text)
         .map_err(|error| FormatError::malformed(format!("the flamebearer document is not valid: {error}")))?;
     let metadata = document.metadata;

@@ -48,8 +48,8 @@ pub use detect::{
 };
 pub use format::ProfileFileFormat;
 pub use pprof::{derive_profile_name, is_average_aggregation};
-pub use series::{DecodedRequestBody, ProfileContent, PushSeries, UnvalidatedProfile};
-pub use text_type::is_profile_type_suffix;
+pub use series::{DecodedRequestBody, IncomingSeries, ProfileContent, UnvalidatedProfile};
+pub use text_type::is_short_profile_type_name;
 pub use unpack::{decompress, is_compressed};
 
 /// Timestamps below this value are relative to the boot of a machine: no profile predates 2001, and
@@ -166,7 +166,7 @@ impl IngestQueryParams {
         name: &str,
         more: &[(&str, &str)],
         content: ProfileContent,
-    ) -> PushSeries {
+    ) -> IncomingSeries {
         let mut labels: Vec<(String, String)> = self
             .app
             .labels
@@ -183,7 +183,7 @@ impl IngestQueryParams {
             labels.retain(|(name, _)| name != label_name::SERVICE_NAME);
             labels.push((label_name::SERVICE_NAME.to_owned(), service.to_owned()));
         }
-        PushSeries { labels, profiles: vec![UnvalidatedProfile { content, id: String::new() }] }
+        IncomingSeries { labels, profiles: vec![UnvalidatedProfile { content, id: String::new() }] }
     }
 
     /// Builds a series with one profile from its decoded `tables` of stacks and samples, and labels it as [`series`](Self::series) does. If
@@ -194,7 +194,7 @@ impl IngestQueryParams {
         name: &str,
         more: &[(&str, &str)],
         tables: ProfileTables,
-    ) -> PushSeries {
+    ) -> IncomingSeries {
         let mut series = self.series(app, name, more, ProfileContent::Tables(Box::new(tables)));
         let has = |wanted: &str| self.app.labels.get(wanted).is_some_and(|value| !value.is_empty());
         if has(label_name::SERVICE_NAME) && !has("app_name") {

@@ -12,7 +12,7 @@ use flamelake_pprof::{DecodeError, ProtobufFieldValue, append_field, sanitise_pr
 use serde::Deserialize;
 
 use crate::{DecodeLimits, FormatError, IngestQueryParams};
-use crate::{ProfileContent, PushSeries};
+use crate::{IncomingSeries, ProfileContent};
 
 /// The end of the year 1970, in Unix nanoseconds. A profile with an earlier timestamp is treated as having no timestamp.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
@@ -75,7 +75,7 @@ pub(crate) fn series(
     types: Option<&SampleTypes>,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Option<PushSeries>, FormatError> {
+) -> Result<Option<IncomingSeries>, FormatError> {
     if body.is_empty() {
         return Ok(None);
     }
@@ -134,7 +134,7 @@ struct Function {
 fn numbers(mut message: ProtobufReader<'_>) -> Result<[u64; 5], ProtobufErrorMessage> {
     let mut numbers = [0; 5];
     while !message.is_empty() {
-        match message.tag()? {
+        match message.read_tag()? {
             (field @ 1..=4, WIRE_TYPE_VARINT) => numbers[field as usize] = message.varint()?,
             (field, wire) => message.skip(field, wire)?,
         }
@@ -147,7 +147,7 @@ impl<'a> ProfileFields<'a> {
         let mut parts = Self::default();
         let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
-            match reader.tag()? {
+            match reader.read_tag()? {
                 (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                     parts.sample_types.push(numbers(reader.nested_message(WIRE_TYPE_LENGTH_DELIMITED)?)?[1])
                 }
@@ -272,7 +272,7 @@ impl Repair<'_> {
         let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
             let start = reader.rest;
-            match reader.tag()? {
+            match reader.read_tag()? {
                 (1, WIRE_TYPE_LENGTH_DELIMITED) if self.dashes => {
                     let part = reader.bytes()?;
                     let text = self.parts.text(numbers(ProtobufReader::new(part))?[1]);

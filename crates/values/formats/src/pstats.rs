@@ -12,7 +12,7 @@ use flamelake_model::SECOND_NS;
 use self::marshal::{Document, Value};
 use crate::call_graph::{Call, CallGraph, ESTIMATED_LABEL, Function};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
 
 /// Whether a file looks like pstats: it begins with a marshalled dictionary that is empty, or whose
 /// first key is a tuple of three items.
@@ -26,7 +26,7 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, FormatError> {
+) -> Result<Vec<IncomingSeries>, FormatError> {
     let document = marshal::read(body).map_err(not_pstats)?;
     let mut reader = Reader::new(&document, body.len());
     reader.read().map_err(not_pstats)?;

@@ -10,18 +10,18 @@ use crate::DecodeLimits;
 #[derive(Debug, Default)]
 pub struct DecodedRequestBody {
     /// The series to store.
-    pub series: Vec<PushSeries>,
+    pub series: Vec<IncomingSeries>,
     /// An empty profile for each profile type that was recorded but has no samples in the body. These profiles show that the process was
     /// idle. The response does not count them as stored.
-    pub idle: Vec<PushSeries>,
+    pub idle: Vec<IncomingSeries>,
     /// Messages for the client about data that was skipped.
     pub skipped: Vec<String>,
     /// Messages for the client about data that is stored differently than it was sent.
     pub warnings: Vec<String>,
 }
 
-impl From<Vec<PushSeries>> for DecodedRequestBody {
-    fn from(series: Vec<PushSeries>) -> Self {
+impl From<Vec<IncomingSeries>> for DecodedRequestBody {
+    fn from(series: Vec<IncomingSeries>) -> Self {
         Self { series, ..Self::default() }
     }
 }
@@ -30,7 +30,7 @@ impl From<Vec<PushSeries>> for DecodedRequestBody {
 /// its own copy of shared stacks. A small file could otherwise decode to a huge result.
 #[derive(Debug)]
 pub(crate) struct SeriesList {
-    series: Vec<PushSeries>,
+    series: Vec<IncomingSeries>,
     bytes: u64,
     bytes_max: usize,
 }
@@ -45,7 +45,7 @@ impl SeriesList {
         Self { series: Vec::new(), bytes: 0, bytes_max: bytes_max.max(limits.bytes_max) }
     }
 
-    pub(crate) fn push(&mut self, series: PushSeries) -> Result<(), DecodeError> {
+    pub(crate) fn push(&mut self, series: IncomingSeries) -> Result<(), DecodeError> {
         self.bytes += series.profiles.iter().map(|profile| profile.content.size_bytes()).sum::<u64>();
         self.series.push(series);
         if self.bytes > self.bytes_max as u64 { Err(DecodeError::TooLarge { limit: self.bytes_max }) } else { Ok(()) }
@@ -60,14 +60,14 @@ impl From<SeriesList> for DecodedRequestBody {
 
 /// Profiles with the same labels.
 #[derive(Clone, Debug, Default)]
-pub struct PushSeries {
+pub struct IncomingSeries {
     /// The labels as sent. They may be unsorted, repeated or empty.
     pub labels: Vec<(String, String)>,
     /// The profiles of the series. Each is stored separately.
     pub profiles: Vec<UnvalidatedProfile>,
 }
 
-impl PushSeries {
+impl IncomingSeries {
     /// The value of the first label with this name. Empty if the label is missing.
     pub fn label(&self, name: &str) -> &str {
         self.labels.iter().find(|(other, _)| other == name).map_or("", |(_, value)| value.as_str())

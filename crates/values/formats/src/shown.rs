@@ -6,16 +6,17 @@ use flamelake_pprof::frame::ProfileFrame;
 use flamelake_pprof::unsymbolised_frame_name;
 
 use super::tests::{frames, limits, source};
-use crate::{DecodedRequestBody, PushSeries};
+use crate::{DecodedRequestBody, IncomingSeries};
 
 /// Renders each series as a line `service name:type:unit [profile_name]`, followed by one line per
 /// stack. Stacks are root first, with frames as `function file:line`.
-pub(crate) fn render(series: &[PushSeries]) -> String {
-    let one = |series: &PushSeries| frames(series).iter().map(|frame| render_frame(series, frame)).collect::<String>();
+pub(crate) fn render(series: &[IncomingSeries]) -> String {
+    let one =
+        |series: &IncomingSeries| frames(series).iter().map(|frame| render_frame(series, frame)).collect::<String>();
     series.iter().map(one).collect()
 }
 
-fn render_frame(series: &PushSeries, frame: &ProfileFrame) -> String {
+fn render_frame(series: &IncomingSeries, frame: &ProfileFrame) -> String {
     let text = |at: u32| frame.strings.get(at);
     let profile_name = series.label("profile_name");
     let kind = frame.sample_types[0];
@@ -36,7 +37,7 @@ fn render_frame(series: &PushSeries, frame: &ProfileFrame) -> String {
         .iter()
         .zip(&frame.sample_values)
         .map(|(stack, value)| {
-            let stack: Vec<String> = frame.stack(*stack).iter().rev().map(place).collect();
+            let stack: Vec<String> = frame.locations_of_stack(*stack).iter().rev().map(place).collect();
             format!("\n  {} {value}", stack.join(";"))
         })
         .collect();
@@ -46,12 +47,12 @@ fn render_frame(series: &PushSeries, frame: &ProfileFrame) -> String {
 
 /// Sums the self cost of each function over all series, by `name:type:unit`. Frames without a
 /// function are named as in a flame graph.
-pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<String, i64>> {
+pub(crate) fn own_costs(series: &[IncomingSeries]) -> BTreeMap<String, BTreeMap<String, i64>> {
     let mut costs: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
     for frame in series.iter().flat_map(frames) {
         let text = |at: u32| frame.strings.get(at);
         for (stack, values) in frame.sample_stacks.iter().zip(frame.sample_values.chunks(frame.sample_types.len())) {
-            let leaf = &frame.locations[frame.stack(*stack)[0] as usize];
+            let leaf = &frame.locations[frame.locations_of_stack(*stack)[0] as usize];
             let function = match frame.location_lines(leaf).first() {
                 Some(line) => text(frame.functions[line.function as usize].name).to_owned(),
                 None => unsymbolised_frame_name(text(frame.mappings[leaf.mapping as usize].filename), leaf.address),

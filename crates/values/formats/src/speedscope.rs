@@ -18,7 +18,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{NO_STACK, ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
@@ -208,7 +208,7 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, FormatError> {
+) -> Result<Vec<IncomingSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }

@@ -14,7 +14,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
 
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
 const BODY_PER_PROFILE_MAX: usize = 16;
@@ -105,7 +105,7 @@ pub(crate) fn series(
     body: &[u8],
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, FormatError> {
+) -> Result<Vec<IncomingSeries>, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }

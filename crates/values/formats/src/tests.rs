@@ -10,7 +10,7 @@ use super::stacks::Stacks;
 use super::text::text;
 use super::text_type::SuffixProfileType;
 use super::{DecodeLimits, FormatError, IngestQueryParams, folded, jfr, pprof, speedscope, tree};
-use crate::{ProfileFileFormat, PushSeries, decode_profile_body};
+use crate::{IncomingSeries, ProfileFileFormat, decode_profile_body};
 
 pub(crate) fn source(name: &str) -> IngestQueryParams {
     let app = AppName::parse(name).unwrap();
@@ -45,14 +45,14 @@ fn small() -> DecodeLimits {
 }
 
 /// Runs a series through the whole pprof decoder and returns its frames.
-pub(crate) fn frames(series: &PushSeries) -> Vec<ProfileFrame> {
+pub(crate) fn frames(series: &IncomingSeries) -> Vec<ProfileFrame> {
     let limits = ProfileLimits { now_ns: 1_795_359_600_000_000_000, ..ProfileLimits::default() };
     let id = flamelake_model::ProfileId([1; 16]);
     let pprof = series.profiles[0].content.clone().into_pprof();
     ProfileDecoder::new().decode_to_profile_frames(&pprof, &series.labels, &limits, id).unwrap()
 }
 
-fn label<'a>(series: &'a PushSeries, name: &str) -> &'a str {
+fn label<'a>(series: &'a IncomingSeries, name: &str) -> &'a str {
     series.label(name)
 }
 

@@ -82,7 +82,7 @@ impl SuffixProfileType {
 }
 
 /// Whether a word is a known type suffix, such as `cpu` or `inuse_space`.
-pub fn is_profile_type_suffix(word: &str) -> bool {
+pub fn is_short_profile_type_name(word: &str) -> bool {
     SuffixProfileType::from_suffix(word).is_ok()
 }
 

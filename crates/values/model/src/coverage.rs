@@ -19,10 +19,10 @@ pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 ///
 /// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
 /// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
-pub const COMBINED_PROCESSES_LABEL: &str = "__pool__";
-/// The factor by which the number in the label [`COMBINED_PROCESSES_LABEL`] is scaled. That number is a weight that compensates for the gaps
+pub const PROCESS_POOL_LABEL: &str = "__pool__";
+/// The factor by which the number in the label [`PROCESS_POOL_LABEL`] is scaled. That number is a weight that compensates for the gaps
 /// between profiles, and a weight of 1 is written as 1,000,000.
-pub const PROCESS_POOL_WEIGHT_SCALE: f64 = 1e6;
+pub const POOL_WEIGHT_FIXED_POINT_SCALE: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type GroupByValues = Vec<Option<String>>;
@@ -46,7 +46,7 @@ pub struct PushSummariesQuery {
     /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
     /// series is identified.
     pub sample_labels: SampleLabelNames,
-    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](COMBINED_PROCESSES_LABEL).
+    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](PROCESS_POOL_LABEL).
     /// This applies only if the query selects and groups by no label other than the service name.
     pub may_pool: bool,
 }
@@ -71,7 +71,7 @@ pub struct ConsecutivePushesSummary {
 impl ConsecutivePushesSummary {
     /// Creates the summary of a single push. A duration of 0 or less is treated as unknown.
     #[inline]
-    pub fn from_push(start_ms: i64, duration_ns: i64) -> Self {
+    pub fn from_single_profile(start_ms: i64, duration_ns: i64) -> Self {
         let duration_ns = duration_ns.max(0);
         let end_ms = start_ms.saturating_add(duration_ns / 1_000_000);
         Self {
@@ -143,7 +143,7 @@ pub struct SampleSumsOfLabelGroup {
 
 impl SampleSumsOfLabelGroup {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn merge_sums_by_summary_index(indexes_and_sums: &mut Vec<(SummaryIndex, i64)>) {
+    pub fn sort_and_sum_duplicates(indexes_and_sums: &mut Vec<(SummaryIndex, i64)>) {
         indexes_and_sums.sort_by_key(|(summary, _)| *summary);
         indexes_and_sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -158,7 +158,7 @@ impl SampleSumsOfLabelGroup {
 /// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PushSummariesOfProcess {
-    /// The labels that identify the process, as returned by [`SampleLabelNames::strip_sample_and_internal_labels`].
+    /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels`].
     pub labels: Labels,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<ConsecutivePushesSummary>,
@@ -181,7 +181,7 @@ impl PushSummariesOfProcess {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| SampleSumsOfLabelGroup::merge_sums_by_summary_index(&mut group.sums));
+        self.groups.iter_mut().for_each(|group| SampleSumsOfLabelGroup::sort_and_sum_duplicates(&mut group.sums));
         self.summaries = summaries;
     }
 
@@ -263,7 +263,7 @@ mod tests {
         for &(time, duration, group, value) in pushes {
             let process = PushSummariesOfProcess {
                 labels: Labels::default(),
-                summaries: vec![ConsecutivePushesSummary::from_push(time * 1000, duration * 1_000_000_000)],
+                summaries: vec![ConsecutivePushesSummary::from_single_profile(time * 1000, duration * 1_000_000_000)],
                 groups: vec![SampleSumsOfLabelGroup { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
             all.merge(PushSummaries { processes: vec![process], ..PushSummaries::new(CELL_MS) });

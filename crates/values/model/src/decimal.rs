@@ -2,7 +2,7 @@
 
 /// Multiplies `decimal_text` (digits with at most one decimal point) by `factor` exactly, and rounds down. Returns `None` if the text is
 /// not a number or the product is too large.
-pub fn multiply_decimal(decimal_text: &str, factor: u64) -> Option<u64> {
+pub fn multiply_decimal_floor(decimal_text: &str, factor: u64) -> Option<u64> {
     let (whole, fraction) = decimal_text.split_once('.').unwrap_or((decimal_text, ""));
     let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     if (whole.is_empty() && fraction.is_empty()) || !digits(whole) || !digits(fraction) || fraction.len() > 18 {

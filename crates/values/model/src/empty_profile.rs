@@ -15,7 +15,7 @@ pub fn profile_type_of_series(labels: &Labels) -> Option<&str> {
 
 /// Whether `name` is `__empty__`, `__states__` or `__hourly__`. These hidden labels describe how to interpret the values of a series, and
 /// the API does not return them.
-pub fn is_hidden_label(name: &str) -> bool {
+pub fn is_storage_marker_label(name: &str) -> bool {
     matches!(
         name,
         label_name::TYPE_LABEL_FOR_EMPTY_PROFILES
@@ -65,6 +65,6 @@ mod tests {
         assert_eq!((profile_type_of_series(&busy), profile_type_of_series(&idle)), (Some(id), Some(id)));
         assert_eq!((is_series_of_empty_profiles(&busy), is_series_of_empty_profiles(&idle)), (false, true));
         assert_eq!((restore_profile_type_label(&busy), restore_profile_type_label(&idle)), (busy.clone(), busy));
-        assert_eq!(idle.filtered(|label| !is_hidden_label(&label.name)).to_string(), r#"{pod="a"}"#);
+        assert_eq!(idle.filtered(|label| !is_storage_marker_label(&label.name)).to_string(), r#"{pod="a"}"#);
     }
 }

@@ -11,7 +11,7 @@ use crate::function_series::FunctionRegex;
 use crate::selection::ProfileSelectionCriteria;
 
 /// Maximum number of (function, service) pairs in one result.
-pub const FUNCTION_OCCURRENCES_MAX: usize = 100_000;
+pub const FUNCTION_SEARCH_MATCHES_MAX: usize = 100_000;
 /// Maximum number of source files reported for one function in one service.
 const FILES_MAX: usize = 8;
 
@@ -84,7 +84,7 @@ pub struct FunctionSearchResult {
 impl FunctionSearchResult {
     /// Creates an empty search result that keeps at most `functions_max` functions.
     pub fn new(functions_max: usize) -> Self {
-        Self::with_occurrence_limit(functions_max, FUNCTION_OCCURRENCES_MAX)
+        Self::with_occurrence_limit(functions_max, FUNCTION_SEARCH_MATCHES_MAX)
     }
 
     /// Like [`new`](Self::new), but `places_max` sets the maximum number of (function, service) pairs.
@@ -93,7 +93,7 @@ impl FunctionSearchResult {
     }
 
     /// The functions by name, each with its occurrences by service.
-    pub fn functions(&self) -> &BTreeMap<String, OccurrencesByService> {
+    pub fn occurrences_by_function(&self) -> &BTreeMap<String, OccurrencesByService> {
         &self.functions
     }
 
@@ -106,7 +106,8 @@ impl FunctionSearchResult {
     /// rejection also sets the field `more`, which reports that the result is truncated.
     pub fn check_room_or_mark_truncated(&mut self, function_name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
-        let is_beyond = is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < function_name);
+        let is_beyond =
+            is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < function_name);
         self.more |= is_beyond;
         !is_beyond
     }
@@ -176,7 +177,7 @@ mod tests {
         let function = |(name, places): (&String, &BTreeMap<String, FunctionOccurrence>)| {
             format!("{name}: {}", places.iter().map(place).collect::<Vec<_>>().join(", "))
         };
-        let lines: Vec<String> = index.functions().iter().map(function).collect();
+        let lines: Vec<String> = index.occurrences_by_function().iter().map(function).collect();
         lines.join("; ") + if index.more { "; more" } else { "" }
     }
 

@@ -17,7 +17,7 @@ use crate::{TimeRange, TimestampMs};
 
 /// Maximum number of points in the result of a query for function values over time. The points of individual functions count, and so do the
 /// points of the totals over all functions.
-pub const FUNCTION_POINTS_MAX: usize = 2_000_000;
+pub const FUNCTION_SERIES_POINTS_MAX: usize = 2_000_000;
 
 /// The functions that a query selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,7 +73,7 @@ impl FunctionSeriesQuery {
     /// Returns a copy of this query with one time bucket that spans all the original buckets. For example, a query from 100 to 130 with a
     /// step of 10 gets one bucket from 90 to 130. It starts at 90 because the first original bucket ends at 100.
     #[must_use]
-    pub fn with_all_buckets_merged(&self) -> Self {
+    pub fn with_time_steps_merged(&self) -> Self {
         let last = self.last_point_time();
         let length = last.0.saturating_sub(self.selection.range.start().0);
         self.over(last, last, length.saturating_add(self.step_ms))
@@ -85,7 +85,7 @@ impl FunctionSeriesQuery {
     /// Buckets are aligned to the end of the range, so the newest profiles always count. A remainder of less than one bucket at the start
     /// is left out.
     #[must_use]
-    pub fn subdivide_range_into_whole_steps(&self, step_ms: i64) -> Self {
+    pub fn with_only_full_steps(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start();
         let end = self.selection.range.end();
         let length = end.0.saturating_sub(start.0).max(1);
@@ -117,7 +117,7 @@ impl FunctionSeriesQuery {
     ///
     /// A query whose start equals its end is returned unchanged, because it can only mean the one bucket that ends at that time.
     #[must_use]
-    pub fn with_buckets_clipped_to_range(&self) -> Self {
+    pub fn clipped_to_time_range(&self) -> Self {
         let range = self.selection.range;
         if range.start() == range.end() { self.clone() } else { self.clipped(range.start(), self.step_ms) }
     }
@@ -163,7 +163,7 @@ impl SelfOrTotal {
     }
 
     /// Returns the point's self value or its total, whichever this variant selects.
-    pub fn value_at(self, point: &FunctionPoint) -> i64 {
+    pub fn value_at(self, point: &FunctionSeriesPoint) -> i64 {
         match self {
             Self::Own => point.self_value,
             Self::Total => point.total,
@@ -173,7 +173,7 @@ impl SelfOrTotal {
 
 /// The self value and the total of one function in one time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FunctionPoint {
+pub struct FunctionSeriesPoint {
     /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// Sum of the samples whose innermost frame is the function.
@@ -190,7 +190,7 @@ pub struct FunctionTimeSeries {
     /// The function's name.
     pub function: String,
     /// Points in ascending order, never empty. Buckets without the function have no point.
-    pub points: Vec<FunctionPoint>,
+    pub points: Vec<FunctionSeriesPoint>,
 }
 
 /// The sum over all functions in one time bucket.
@@ -257,7 +257,7 @@ trait Timestamped {
     fn timestamp(&self) -> TimestampMs;
 }
 
-impl Timestamped for FunctionPoint {
+impl Timestamped for FunctionSeriesPoint {
     fn timestamp(&self) -> TimestampMs {
         self.timestamp
     }
@@ -285,7 +285,8 @@ mod tests {
 
     fn text(series: &FunctionSeriesResult) -> String {
         let of_function = |series: &FunctionTimeSeries| {
-            let point = |point: &FunctionPoint| format!(" {}={}/{}", point.timestamp, point.self_value, point.total);
+            let point =
+                |point: &FunctionSeriesPoint| format!(" {}={}/{}", point.timestamp, point.self_value, point.total);
             format!(
                 "{}/{}{}",
                 name(&series.group),
@@ -311,7 +312,7 @@ mod tests {
             function: (*function).to_owned(),
             points: points
                 .iter()
-                .map(|&(at, self_value, total)| FunctionPoint { timestamp: TimestampMs(at), self_value, total })
+                .map(|&(at, self_value, total)| FunctionSeriesPoint { timestamp: TimestampMs(at), self_value, total })
                 .collect(),
         };
         let total = |(name, points): &(&str, &[(i64, i64)])| AllFunctionsTotalSeries {
@@ -368,26 +369,20 @@ mod tests {
             step_ms,
         };
         let text = |query: FunctionSeriesQuery| {
-            let (from, to) = PartialQuery::FunctionSeries(query.clone()).time_range_of_profiles_to_read();
+            let (from, to) = PartialQuery::FunctionSeries(query.clone()).scan_time_range();
             format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
         };
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
-        assert_eq!(text(query(100, 135, 10).with_all_buckets_merged()), "90..130 by 40");
-        assert_eq!(query(100, 135, 10).with_all_buckets_merged().last_point_time(), TimestampMs(130));
-        assert_eq!(text(query(100, 135, 7).subdivide_range_into_whole_steps(10)), "105..135 by 10");
-        assert_eq!(text(query(100, 135, 7).subdivide_range_into_whole_steps(i64::MAX)), "100..135 by 35");
-        assert_eq!(text(query(100, 100, 7).subdivide_range_into_whole_steps(5)), "99..100 by 1");
+        assert_eq!(text(query(100, 135, 10).with_time_steps_merged()), "90..130 by 40");
+        assert_eq!(query(100, 135, 10).with_time_steps_merged().last_point_time(), TimestampMs(130));
+        assert_eq!(text(query(100, 135, 7).with_only_full_steps(10)), "105..135 by 10");
+        assert_eq!(text(query(100, 135, 7).with_only_full_steps(i64::MAX)), "100..135 by 35");
+        assert_eq!(text(query(100, 100, 7).with_only_full_steps(5)), "99..100 by 1");
         let points =
             |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point_time().0, text(query));
-        assert_eq!(
-            points(query(100, 135, 10).with_buckets_clipped_to_range()),
-            (100, 140, "100..135 by 10".to_owned())
-        );
-        assert_eq!(
-            points(query(100, 130, 10).with_buckets_clipped_to_range()),
-            (100, 130, "100..130 by 10".to_owned())
-        );
-        assert_eq!(points(query(100, 100, 10).with_buckets_clipped_to_range()), (100, 100, "90..100 by 10".to_owned()));
+        assert_eq!(points(query(100, 135, 10).clipped_to_time_range()), (100, 140, "100..135 by 10".to_owned()));
+        assert_eq!(points(query(100, 130, 10).clipped_to_time_range()), (100, 130, "100..130 by 10".to_owned()));
+        assert_eq!(points(query(100, 100, 10).clipped_to_time_range()), (100, 100, "90..100 by 10".to_owned()));
         assert_eq!(points(query(103, 130, 7).with_aligned_buckets(10)), (109, 139, "103..130 by 10".to_owned()));
         assert_eq!(points(query(103, 103, 7).with_range_as_single_bucket()), (103, 103, "103..103 by 1".to_owned()));
     }

@@ -23,7 +23,9 @@ pub struct SelfAndTotalByFunction {
 
 impl SelfAndTotalByFunction {
     /// Builds a table from rows that another process sent. Fails with `internal` unless the names are strictly ascending.
-    pub fn new<'a>(rows_sorted_by_name: impl Iterator<Item = (&'a str, SelfAndTotal)>) -> Result<Self, StatusError> {
+    pub fn try_from_sorted<'a>(
+        rows_sorted_by_name: impl Iterator<Item = (&'a str, SelfAndTotal)>,
+    ) -> Result<Self, StatusError> {
         let table = Self::from_sorted(rows_sorted_by_name);
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
             true => Ok(table),
@@ -155,7 +157,7 @@ mod tests {
             let mut all = SelfAndTotalByFunction::default();
             let mut model = BTreeMap::<&str, [i64; 2]>::new();
             for part in &parts {
-                all.merge(SelfAndTotalByFunction::new(part.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap());
+                all.merge(SelfAndTotalByFunction::try_from_sorted(part.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap());
                 for (name, sums) in part {
                     let known = model.entry(name).or_default();
                     *known = [known[0] + sums[0], known[1] + sums[1]];
@@ -169,7 +171,7 @@ mod tests {
     #[test]
     fn names_that_do_not_rise_are_refused() {
         for names in [["b", "a"], ["a", "a"]] {
-            assert!(SelfAndTotalByFunction::new(names.into_iter().map(|name| (name, [1, 1]))).is_err());
+            assert!(SelfAndTotalByFunction::try_from_sorted(names.into_iter().map(|name| (name, [1, 1]))).is_err());
         }
     }
 }

@@ -68,7 +68,7 @@ pub struct HeatmapDot {
 
 impl HeatmapDot {
     /// Adds the value that another partial result has for the same profile or span.
-    pub fn add(&mut self, other: &Self) {
+    pub fn merge(&mut self, other: &Self) {
         self.value = self.value.wrapping_add(other.value);
         if self.labels != other.labels {
             self.labels = self.labels.intersection(&other.labels);
@@ -106,7 +106,7 @@ fn sum_by_key(mut dots: Vec<HeatmapDot>) -> Vec<HeatmapDot> {
     dots.dedup_by(|piece, dot| {
         let same = piece.key == dot.key;
         if same {
-            dot.add(piece);
+            dot.merge(piece);
         }
         same
     });

@@ -28,13 +28,13 @@ impl FastDivisorForMultiples {
 
     /// Returns the divisor as a plain number.
     #[inline]
-    pub fn get(self) -> i64 {
+    pub fn value(self) -> i64 {
         self.divisor
     }
 
     /// Returns the quotient. The result is meaningless unless `multiple` is a multiple of the divisor.
     #[inline]
-    pub fn divide(self, multiple: i64) -> i64 {
+    pub fn divide_exact(self, multiple: i64) -> i64 {
         (multiple >> self.shift).wrapping_mul(self.inverse)
     }
 
@@ -42,7 +42,7 @@ impl FastDivisorForMultiples {
     #[inline]
     pub(crate) fn divides(self, value: i64) -> bool {
         let low = value & ((1_i64 << self.shift) - 1);
-        low == 0 && self.divide(value).checked_mul(self.divisor) == Some(value)
+        low == 0 && self.divide_exact(value).checked_mul(self.divisor) == Some(value)
     }
 }
 
@@ -58,7 +58,7 @@ fn gcd(mut one: u64, mut other: u64) -> u64 {
 
 /// Returns the largest positive number that divides all values, or 1 if they are all 0.
 #[inline]
-pub fn common_divisor(values: impl IntoIterator<Item = i64>) -> i64 {
+pub fn greatest_common_divisor(values: impl IntoIterator<Item = i64>) -> i64 {
     let mut divisor = 0;
     let mut prepared: Option<FastDivisorForMultiples> = None;
     for value in values {
@@ -85,7 +85,7 @@ mod tests {
         let cases: [(&[i64], i64); 6] =
             [(&[], 1), (&[0, 0], 1), (&[0, -12, 18], 6), (&[7, 7], 7), (&[i64::MIN], 1), (&[i64::MIN, 6], 2)];
         for (values, divisor) in cases {
-            assert_eq!(common_divisor(values.iter().copied()), divisor, "{values:?}");
+            assert_eq!(greatest_common_divisor(values.iter().copied()), divisor, "{values:?}");
         }
     }
 
@@ -96,7 +96,7 @@ mod tests {
             let exact = FastDivisorForMultiples::new(divisor);
             for factor in [0, 1, -1, 2, 3, -7, 1_000, i64::MAX, i64::MIN] {
                 let Some(multiple) = factor.checked_mul(divisor) else { continue };
-                assert_eq!(exact.divide(multiple), factor, "{multiple} / {divisor}");
+                assert_eq!(exact.divide_exact(multiple), factor, "{multiple} / {divisor}");
                 for value in [multiple, multiple.wrapping_add(1), multiple.wrapping_sub(1), multiple ^ (1 << 62)] {
                     assert_eq!(exact.divides(value), value % divisor == 0, "{value} % {divisor}");
                 }

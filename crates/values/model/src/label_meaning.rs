@@ -48,7 +48,7 @@ use WellKnownLabelKind::{
 impl WellKnownLabelKind {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
-    pub const DEPLOYMENT_SCOPE: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
+    pub const DEPLOYMENT_IDENTITY: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
     /// The labels by which users identify a process, in order of preference.
     pub const PROCESS_IDENTITY: [Self; 3] = [Pod, Instance, Host];
 

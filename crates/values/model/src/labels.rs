@@ -26,12 +26,12 @@ pub mod label_name {
     /// `true` on profiles that arrived through OTLP.
     pub const LABEL_MARKING_OTLP_ORIGIN: &str = "__otel__";
     /// A label that some clients send as an ordering hint. The server accepts and removes it.
-    pub const IGNORED_ORDER_LABEL: &str = "__order__";
+    pub const CLIENT_ORDER_HINT: &str = "__order__";
     /// The id that a profiling client sends to identify its session. Ingestion removes it, unless the limit `max_sessions_per_series` is
     /// above 0.
     pub const SESSION_ID: &str = "__session_id__";
     /// `true` on profiles that a sampling rule did not select for full storage. Only their totals are stored, without stacks.
-    pub const LABEL_MARKING_DROPPED_STACKS: &str = "__sampled__";
+    pub const SAMPLED_OUT_MARKER: &str = "__sampled__";
     /// Names the sampling rule under which a profile was kept. A sampling rule stores only a share of the pushed profiles. Clients see the
     /// value as an annotation, not as a label.
     pub const SAMPLING_RULE: &str = "__sampled_by__";

@@ -48,13 +48,13 @@ pub mod heatmap;
 pub mod merge;
 
 pub use answer::AnswerWithMissingData;
-pub use decimal::multiply_decimal;
+pub use decimal::multiply_decimal_floor;
 pub use error_code::{ErrorCode, HasErrorCode, StatusError};
-pub use integers::{FastDivisorForMultiples, common_divisor};
+pub use integers::{FastDivisorForMultiples, greatest_common_divisor};
 pub use labels::{Label, LabelInterner, Labels, LabelsBuilder, label_name};
 pub use life::{TenantLife, TenantLives};
 pub use profile_id::ProfileId;
-pub use profile_type::{ProfileType, ProfileTypeError, is_gauge_profile_type, is_snapshot_series};
+pub use profile_type::{ProfileType, ProfileTypeError, is_gauge_profile_type, is_gauge_series};
 pub use tenant::{TenantId, TenantIdError};
 pub use time::{
     DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, SECOND_NS, TimeRange, TimeRangeError, TimestampMs, TimestampNs,

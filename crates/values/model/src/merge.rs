@@ -88,7 +88,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
             (PartialResult::Heatmap(all), PartialResult::Heatmap(part)) => {
                 *all = merge_heatmaps([std::mem::take(all), part]);
             }
-            (PartialResult::TimeSpan(all), PartialResult::TimeSpan(part)) => *all = TimeSpan::join(*all, part),
+            (PartialResult::TimeSpan(all), PartialResult::TimeSpan(part)) => *all = TimeSpan::covering_both(*all, part),
             (PartialResult::TreeSet(all), part) => {
                 all.append(part.into_tree_set().ok_or_else(mismatch)?, self.bounds.tree_bytes)
             }
@@ -105,7 +105,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Estimates the additional memory that merging these partial results needs. It excludes the memory that the merger and the partial
     /// results already use.
-    pub fn estimate_bytes_to_add(&self, parts: &[PartialResultWithStats]) -> usize {
+    pub fn estimate_merge_memory_bytes(&self, parts: &[PartialResultWithStats]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let sum = sizes().sum::<usize>();
         let largest = sizes().max().unwrap_or(0);
@@ -123,7 +123,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// Whether merging these partial results is cheap enough to do on an I/O thread. In general, there must be at most four, and they and
     /// the result so far must all be small. Sets of call trees are an exception: they may be large, as long as their trees can be collected
     /// in one set without being merged.
-    pub fn is_cheap_to_add(&self, parts: &[PartialResultWithStats]) -> bool {
+    pub fn can_merge_without_blocking(&self, parts: &[PartialResultWithStats]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
         if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {

@@ -50,7 +50,7 @@ impl SampleLabelNames {
 
     /// Returns those labels of a series that identify the process that sent it. Labels that vary between samples, such as a thread name,
     /// are omitted. So are all labels that begin with `__`, except `__session_id__` and `__hourly__`.
-    pub fn strip_sample_and_internal_labels(&self, series: &Labels) -> Labels {
+    pub fn process_labels(&self, series: &Labels) -> Labels {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {
             let is_internal = label.name.starts_with("__")
@@ -79,9 +79,7 @@ pub struct ProcessFilter {
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
     pub fn accepted_time_ranges_ms(&self, series: &Labels) -> &[InclusiveRangeMs] {
-        self.ranges
-            .get(&fingerprint_process(&self.sample_labels.strip_sample_and_internal_labels(series)))
-            .map_or(&[], Vec::as_slice)
+        self.ranges.get(&fingerprint_process(&self.sample_labels.process_labels(series))).map_or(&[], Vec::as_slice)
     }
 }
 
@@ -119,7 +117,7 @@ mod tests {
         sample_labels.insert("shop", "worker");
         let process = |service| {
             let series = [("service_name", service), ("worker", "1"), ("__type__", "cpu"), ("__session_id__", "7")];
-            sample_labels.strip_sample_and_internal_labels(&Labels::from_pairs(series)).to_string()
+            sample_labels.process_labels(&Labels::from_pairs(series)).to_string()
         };
         assert_eq!(process("shop"), r#"{__session_id__="7", service_name="shop"}"#);
         assert_eq!(process("bank"), r#"{__session_id__="7", service_name="bank", worker="1"}"#);

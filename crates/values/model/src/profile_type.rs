@@ -79,7 +79,7 @@ pub fn is_gauge_profile_type(profile_type: &str) -> bool {
 
 /// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_gauge_profile_type)
 /// implies this, or its client declared that the values must be averaged.
-pub fn is_snapshot_series(labels: &Labels) -> bool {
+pub fn is_gauge_series(labels: &Labels) -> bool {
     let Some(id) = empty_profile::profile_type_of_series(labels) else { return false };
     let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);
     is_gauge_profile_type(id)
@@ -131,11 +131,11 @@ mod tests {
                 (label_name::LABEL_LISTING_GAUGE_TYPES, declared),
             ])
         };
-        assert!(is_snapshot_series(&series("open", "idle:open")));
-        assert!(is_snapshot_series(&empty_profile::labels_for_empty_profiles(&series("open", "open"))));
-        assert!(is_snapshot_series(&series("inuse_objects", "")));
-        assert!(!is_snapshot_series(&series("opened", "idle:open")));
-        assert!(!is_snapshot_series(&series("open", "")));
+        assert!(is_gauge_series(&series("open", "idle:open")));
+        assert!(is_gauge_series(&empty_profile::labels_for_empty_profiles(&series("open", "open"))));
+        assert!(is_gauge_series(&series("inuse_objects", "")));
+        assert!(!is_gauge_series(&series("opened", "idle:open")));
+        assert!(!is_gauge_series(&series("open", "")));
     }
 
     #[test]

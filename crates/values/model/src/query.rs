@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::coverage::{PushSummaries, PushSummariesQuery};
 use crate::function_index::{FunctionSearchQuery, FunctionSearchResult};
 pub use crate::function_series::{
-    AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
+    AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult,
     FunctionTimeSeries,
 };
 use crate::function_sums::SelfAndTotalByFunction;
@@ -21,7 +21,7 @@ use crate::stack_filter::StackFilter;
 pub use crate::time_series::{
     ExemplarCandidate, ExemplarKind, PartialTimeSeries, TimeSeriesQuery, UnmergedTimeSeriesPoint,
 };
-use crate::top_k::{CallTreeOfHeaviestNodes, CallTreeSet, HeaviestNodesRequest};
+use crate::top_k::{CallTreeSet, HeaviestNodesRequest, PrunedCallTree};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
@@ -92,7 +92,7 @@ pub enum PartialQuery {
         go_pgo: Option<GoPgoOptions>,
         /// The call paths that remain after the final profile has been truncated to its largest nodes. If a stack is deeper than these
         /// paths, the responding server may replace its deeper frames with a placeholder.
-        shown: Option<Arc<CallTreeOfHeaviestNodes>>,
+        shown: Option<Arc<PrunedCallTree>>,
     },
     /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
@@ -179,7 +179,7 @@ impl PartialQuery {
     ///
     /// `update` computes the new limit from the current one. The limit is never raised, and queries other than `TreeSet`
     /// are unchanged.
-    pub fn reduce_max_untruncated_tree_bytes(&mut self, update: impl FnOnce(usize) -> usize) {
+    pub fn lower_pruning_threshold_bytes(&mut self, update: impl FnOnce(usize) -> usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(update(whole.bytes_max));
         }
@@ -200,7 +200,7 @@ impl PartialQuery {
     /// In time series and heatmaps, the first bucket ends at the requested start, so they also read one bucket before it
     /// (docs/compatibility/query.md#time-series). Code that skips blocks or profiles by time must therefore use this range, not the
     /// selection's.
-    pub fn time_range_of_profiles_to_read(&self) -> (TimestampNs, TimestampNs) {
+    pub fn scan_time_range(&self) -> (TimestampNs, TimestampNs) {
         match self {
             Self::TimeSeries(query) => {
                 let start = query.selection.range.start().0.saturating_sub(query.step_ms);
@@ -232,7 +232,7 @@ pub struct TimeSpan {
 
 impl TimeSpan {
     /// The smallest span that covers both. `None` is the empty span.
-    pub fn join(left: Option<Self>, right: Option<Self>) -> Option<Self> {
+    pub fn covering_both(left: Option<Self>, right: Option<Self>) -> Option<Self> {
         match (left, right) {
             (Some(left), Some(right)) => Some(Self { min: left.min.min(right.min), max: left.max.max(right.max) }),
             (left, right) => left.or(right),
@@ -253,7 +253,7 @@ pub enum PartialResult {
     /// nodes.
     TreeSet(Box<CallTreeSet>),
     /// The result of a `TreeSet` query, if the responding server sent only the call tree nodes with the largest totals.
-    LocalTopK(CallTreeOfHeaviestNodes),
+    LocalTopK(PrunedCallTree),
     /// The result of `FunctionSums`.
     FunctionSums(SelfAndTotalByFunction),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.

@@ -328,7 +328,7 @@ fn static_id(rule: &RecordingRuleSpec) -> String {
 }
 
 /// Whether an id belongs to a rule that is, or once was, in the configuration.
-pub fn is_configured_rule_id(id: &str) -> bool {
+pub fn is_static_rule_id(id: &str) -> bool {
     id.starts_with(STATIC_ID)
 }
 
@@ -349,7 +349,7 @@ mod tests {
         let of_function = RecordingRuleSpec { function: Some("f".to_owned()), ..rule("m") };
         let all = [rule("m"), rule("n"), grouped("a"), grouped("b"), labelled, of_function];
         let rules = ConfiguredRecordingRules::new(all.clone()).unwrap();
-        assert_eq!((rules.iter().count(), rules.iter().all(|(id, _)| is_configured_rule_id(id))), (6, true));
+        assert_eq!((rules.iter().count(), rules.iter().all(|(id, _)| is_static_rule_id(id))), (6, true));
         let turned = ConfiguredRecordingRules::new(all.into_iter().rev()).unwrap();
         assert_eq!(turned, rules);
         // The id is stored in the bucket, so it must never change.

@@ -13,7 +13,7 @@ use crate::{Labels, ProfileId};
 
 /// A label that holds the id of a span, a trace or a profile. Its value is stored with the samples instead of creating a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SampleIdLabel {
+pub enum CorrelationIdLabel {
     /// `span_id`: 16 hex digits.
     Span,
     /// `trace_id`: 32 hex digits.
@@ -27,9 +27,9 @@ pub enum SampleIdLabel {
     DatadogRoot,
 }
 
-/// The value of a [`SampleIdLabel`], in the form in which it is stored.
+/// The value of a [`CorrelationIdLabel`], in the form in which it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SampleIdValue {
+pub enum CorrelationId {
     /// A span id. Its 16 hex digits are decoded to 8 bytes, which are read as a little-endian number.
     Span(u64),
     /// A trace id. Its 32 hex digits are decoded to 16 bytes.
@@ -40,16 +40,16 @@ pub enum SampleIdValue {
 
 /// The ids of one sample. Zero means that the sample has no span or no trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SampleIds {
+pub struct CorrelationIds {
     /// The profile that holds the sample.
     pub profile: ProfileId,
-    /// The span id, encoded as in [`SampleIdValue::Span`].
+    /// The span id, encoded as in [`CorrelationId::Span`].
     pub span: u64,
-    /// The trace id, encoded as in [`SampleIdValue::Trace`].
+    /// The trace id, encoded as in [`CorrelationId::Trace`].
     pub trace: [u8; 16],
 }
 
-impl SampleIdLabel {
+impl CorrelationIdLabel {
     /// Returns the label with this name, or `None` for an ordinary label.
     pub fn from_name(name: &[u8]) -> Option<Self> {
         match name {
@@ -63,22 +63,22 @@ impl SampleIdLabel {
     }
 
     /// Parses a value of the label. Returns `None` if it is not an id, or is zero.
-    pub fn parse(self, text: &[u8]) -> Option<SampleIdValue> {
-        let span = || FromHex::from_hex(text).ok().map(|bytes| SampleIdValue::Span(u64::from_le_bytes(bytes)));
+    pub fn parse(self, text: &[u8]) -> Option<CorrelationId> {
+        let span = || FromHex::from_hex(text).ok().map(|bytes| CorrelationId::Span(u64::from_le_bytes(bytes)));
         let id = match self {
             Self::Span => span(),
-            Self::Trace => FromHex::from_hex(text).ok().map(SampleIdValue::Trace),
+            Self::Trace => FromHex::from_hex(text).ok().map(CorrelationId::Trace),
             Self::Profile => {
-                span().or_else(|| ProfileId::parse(str::from_utf8(text).ok()?).map(SampleIdValue::Profile))
+                span().or_else(|| ProfileId::parse(str::from_utf8(text).ok()?).map(CorrelationId::Profile))
             }
-            Self::DatadogSpan => decimal(text).map(|number| SampleIdValue::Span(number.swap_bytes())),
-            Self::DatadogRoot => decimal(text).map(|number| SampleIdValue::Trace(u128::from(number).to_be_bytes())),
+            Self::DatadogSpan => decimal(text).map(|number| CorrelationId::Span(number.swap_bytes())),
+            Self::DatadogRoot => decimal(text).map(|number| CorrelationId::Trace(u128::from(number).to_be_bytes())),
         };
-        id.filter(|id| *id != SampleIdValue::Span(0) && *id != SampleIdValue::Trace([0; 16]))
+        id.filter(|id| *id != CorrelationId::Span(0) && *id != CorrelationId::Trace([0; 16]))
     }
 
     /// Returns the value that a sample has for the label, which is empty if the sample lacks the id.
-    fn text(self, ids: &SampleIds) -> String {
+    fn text(self, ids: &CorrelationIds) -> String {
         let span = ids.span.swap_bytes();
         let trace = u128::from_be_bytes(ids.trace);
         let mut text = String::new();
@@ -94,7 +94,7 @@ impl SampleIdLabel {
     }
 }
 
-/// Parses a decimal id. It rejects a sign and leading zeros, so that [`SampleIdLabel::text`] later reproduces exactly the text that the
+/// Parses a decimal id. It rejects a sign and leading zeros, so that [`CorrelationIdLabel::text`] later reproduces exactly the text that the
 /// client sent. Regular expressions are matched against that text.
 fn decimal(text: &[u8]) -> Option<u64> {
     text.first().filter(|digit| (b'1'..=b'9').contains(digit))?;
@@ -104,18 +104,18 @@ fn decimal(text: &[u8]) -> Option<u64> {
 /// A matcher on a span id, trace id or profile id. Unlike an ordinary label matcher, it can accept some samples of a series and reject
 /// others.
 #[derive(Clone, Debug)]
-pub struct SampleIdMatcher {
+pub struct CorrelationIdMatcher {
     matcher: Matcher,
-    label: SampleIdLabel,
+    label: CorrelationIdLabel,
     /// The id that a `=` or `!=` matcher compares with, in parsed form. It avoids formatting the id of each sample as text.
-    id: Option<SampleIdValue>,
+    id: Option<CorrelationId>,
 }
 
-impl SampleIdMatcher {
+impl CorrelationIdMatcher {
     /// Creates a matcher that tests the ids of samples. Returns `None` if `matcher` is not on a span, trace or profile id, or gives the
     /// same result for all samples.
     pub fn new(matcher: &Matcher) -> Option<Self> {
-        let label = SampleIdLabel::from_name(matcher.name().as_bytes())?;
+        let label = CorrelationIdLabel::from_name(matcher.name().as_bytes())?;
         let value = matcher.value();
         let id = match matcher.op() {
             MatchOp::Matches | MatchOp::MatchesNot if value == ".*" => return None,
@@ -137,16 +137,16 @@ impl SampleIdMatcher {
     }
 
     /// Whether a sample with these ids satisfies the matcher.
-    pub fn accepts(&self, ids: &SampleIds) -> bool {
+    pub fn accepts(&self, ids: &CorrelationIds) -> bool {
         let is_positive = matches!(self.matcher.op(), MatchOp::Equal | MatchOp::Matches);
         let names = |text: &str| self.matcher.matches_value(text) == is_positive;
         let is_named = match self.id {
-            Some(SampleIdValue::Span(span)) => ids.span == span,
-            Some(SampleIdValue::Trace(trace)) => ids.trace == trace,
-            Some(SampleIdValue::Profile(profile)) => ids.profile == profile,
+            Some(CorrelationId::Span(span)) => ids.span == span,
+            Some(CorrelationId::Trace(trace)) => ids.trace == trace,
+            Some(CorrelationId::Profile(profile)) => ids.profile == profile,
             None => {
                 names(&self.label.text(ids))
-                    || (self.label == SampleIdLabel::Profile && names(&ids.profile.to_string()))
+                    || (self.label == CorrelationIdLabel::Profile && names(&ids.profile.to_string()))
             }
         };
         is_named == is_positive
@@ -158,7 +158,7 @@ impl SampleIdMatcher {
 pub fn may_match_series(matcher: &Matcher, series: &Labels) -> bool {
     match series.get(matcher.name()) {
         Some(value) => matcher.matches_value(value),
-        None => matcher.matches_value("") || SampleIdMatcher::new(matcher).is_some(),
+        None => matcher.matches_value("") || CorrelationIdMatcher::new(matcher).is_some(),
     }
 }
 
@@ -171,16 +171,16 @@ mod tests {
 
     /// Returns the names of the samples that pass, in a series without any of these labels.
     fn passing(selector: &str) -> String {
-        let none = SampleIds { profile: ProfileId([7; 16]), span: 0, trace: [0; 16] };
+        let none = CorrelationIds { profile: ProfileId([7; 16]), span: 0, trace: [0; 16] };
         let trace = u128::from_str_radix(TRACE, 16).unwrap().to_be_bytes();
         let samples = [
-            ("otel", SampleIds { span: 0xb7ad_6b71_6920_3331_u64.swap_bytes(), trace, ..none }),
-            ("dd", SampleIds { span: 255_u64.swap_bytes(), trace: 52_u128.to_be_bytes(), ..none }),
-            ("plain", SampleIds { profile: ProfileId::parse(UUID).unwrap(), ..none }),
+            ("otel", CorrelationIds { span: 0xb7ad_6b71_6920_3331_u64.swap_bytes(), trace, ..none }),
+            ("dd", CorrelationIds { span: 255_u64.swap_bytes(), trace: 52_u128.to_be_bytes(), ..none }),
+            ("plain", CorrelationIds { profile: ProfileId::parse(UUID).unwrap(), ..none }),
         ];
         let selector = Selector::parse(selector).unwrap();
         let is_admitted = selector.matchers().iter().all(|matcher| may_match_series(matcher, &Labels::default()));
-        let matchers = SampleIdMatcher::from_selector(&selector);
+        let matchers = CorrelationIdMatcher::from_selector(&selector);
         let passing = samples.iter().filter(|(_, ids)| is_admitted && matchers.iter().all(|one| one.accepts(ids)));
         passing.map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
     }
@@ -217,6 +217,6 @@ mod tests {
         let series = Labels::from_pairs([("span id", "255")]);
         let matcher = |value| Matcher::new("span id", MatchOp::Equal, value).unwrap();
         assert!(may_match_series(&matcher("255"), &series) && !may_match_series(&matcher("256"), &series));
-        assert!(!SampleIdMatcher::new(&matcher("255")).unwrap().needs_per_sample_check(&series));
+        assert!(!CorrelationIdMatcher::new(&matcher("255")).unwrap().needs_per_sample_check(&series));
     }
 }

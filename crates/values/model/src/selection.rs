@@ -54,8 +54,8 @@ pub struct SampleFilter {
 
 impl SampleFilter {
     /// Whether the filter can reject a sample because of its stack.
-    pub fn drops_stacks(&self) -> bool {
-        !self.call_site.is_empty() || self.stacks.as_ref().is_some_and(|stacks| stacks.drops_stacks())
+    pub fn may_drop_stacks(&self) -> bool {
+        !self.call_site.is_empty() || self.stacks.as_ref().is_some_and(|stacks| stacks.may_drop_stacks())
     }
 
     /// Whether the filter accepts every sample.

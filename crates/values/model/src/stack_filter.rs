@@ -20,7 +20,7 @@ use crate::package::{CodeOrigin, FunctionSymbol};
 pub const FOCUS_RULES_MAX: usize = 24;
 /// The prefix of the names of tenant settings such as `own-code/checkout`. Such a setting overrides which functions of the named service
 /// count as its own code, as opposed to libraries.
-pub const CODE_OWNERSHIP_SETTING_NAME_PREFIX: &str = "own-code/";
+pub const OWN_CODE_SETTING_PREFIX: &str = "own-code/";
 
 /// What a rule does with the frames that it matches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +80,7 @@ pub struct StackFilter {
 impl StackFilter {
     /// Parses a tenant's setting that reclassifies functions as a service's own code or as library code. It may contain only `as_own` and
     /// `as_library` rules.
-    pub fn from_own_or_library_rules(text: &str) -> Result<Self, StatusError> {
+    pub fn parse_code_origin_overrides(text: &str) -> Result<Self, StatusError> {
         let filter = Self::parse(text)?;
         let corrects = filter
             .rules
@@ -101,7 +101,7 @@ impl StackFilter {
 
     /// Whether the filter can drop whole stacks, and so reduce the profile's total. Rules such as `hide` count too, because a stack is
     /// dropped if all its frames are removed.
-    pub fn drops_stacks(&self) -> bool {
+    pub fn may_drop_stacks(&self) -> bool {
         let keeps = |action: &StackRuleAction| {
             matches!(action, StackRuleAction::PruneFrom | StackRuleAction::AsOwn | StackRuleAction::AsLibrary)
         };

@@ -80,7 +80,7 @@ impl UnmergedTimeSeriesPoint {
 
     /// Returns the point's exemplar: the profile with the highest value. In a tie the smallest id wins, so that the choice does not depend
     /// on how the data is stored.
-    pub fn exemplar(&self) -> Option<&ExemplarCandidate> {
+    pub fn best_exemplar(&self) -> Option<&ExemplarCandidate> {
         self.exemplars.iter().min_by_key(|exemplar| (std::cmp::Reverse(exemplar.value), exemplar.profile_id))
     }
 }
@@ -203,7 +203,8 @@ mod tests {
 
     fn text(series: &[PartialTimeSeries]) -> String {
         let point = |point: &UnmergedTimeSeriesPoint| {
-            let (id, value) = point.exemplar().map_or((0, 0), |exemplar| (exemplar.profile_id.0[0], exemplar.value));
+            let (id, value) =
+                point.best_exemplar().map_or((0, 0), |exemplar| (exemplar.profile_id.0[0], exemplar.value));
             format!("{}:{}/{}#{id}={value}", point.timestamp, point.sum, point.profiles)
         };
         let line = |series: &PartialTimeSeries| {

@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
-//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    CallTreeSet::prune_to_requested_nodes
+//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    CallTreeSet::into_response
 //! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
 //! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
 //! 4. certain?       no: b and c are each known from one member only             Search::is_exact
@@ -38,13 +38,13 @@ use std::sync::Arc;
 
 use crate::tree::Tree;
 
-pub use self::call_trie::{CallTrie, NameId, NodeId, SelfValue, TrieId};
-pub use self::common_paths::{CallPathId, CallPathUnion};
-pub use self::function_fold::{FunctionSumCalculator, SelfAndTotal};
+pub use self::call_trie::{CallTrie, CallTrieHash, NameId, NodeId, SelfValue};
+pub use self::common_paths::{CallPathId, CallPathInterner};
+pub use self::function_fold::{SelfAndTotal, SelfAndTotalCalculator};
 pub use self::global::{DiffTopK, FlameGraphTopK, GlobalTopKTree, TopKSearchOutcome};
-pub use self::local::{CallTreeOfHeaviestNodes, HeaviestNodesRequest, HeavyCallTreeNode, PrunedTreeSet};
+pub use self::local::{CallTreeResponse, HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
 pub use self::source_tree::PartialCallTree;
-pub use self::whole::{CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees};
+pub use self::whole::{CallTriesKnownToQuerier, FullTreeTransferOptions};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
@@ -89,7 +89,7 @@ impl CallTreeSet {
 
     /// The sum of the sample values of all trees in the set.
     pub fn total(&self) -> i64 {
-        self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
+        self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.total_value()))
     }
 
     /// Lists the call trie of each unmerged tree. A call trie holds a tree's call paths without their values.
@@ -108,7 +108,7 @@ impl CallTreeSet {
     /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `merge_above_bytes`. If the new tree does not fit, it is
     /// merged by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so
     /// only the trees beyond the limit cost time to merge.
-    pub fn add_within_memory_limit(&mut self, mut tree: PartialCallTree, merge_above_bytes: usize) {
+    pub fn add_or_merge(&mut self, mut tree: PartialCallTree, merge_above_bytes: usize) {
         let room = merge_above_bytes.saturating_sub(self.bytes);
         // Two kinds of tree stay unmerged even if they exceed the memory limit:
         // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
@@ -155,7 +155,7 @@ impl CallTreeSet {
     pub fn append(&mut self, other: Self, merge_above_bytes: usize) {
         self.add_merged_tree(other.merged);
         for tree in other.trees {
-            self.add_within_memory_limit(tree, merge_above_bytes);
+            self.add_or_merge(tree, merge_above_bytes);
         }
     }
 

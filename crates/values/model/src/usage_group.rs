@@ -128,7 +128,7 @@ fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
 pub struct UsageGroupSamplingRules {
     /// The sampling rule of each usage group. The key is the group's name, either as configured or with its placeholders filled in.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub usage_groups: BTreeMap<String, GroupSamplingRule>,
+    pub usage_groups: BTreeMap<String, UsageGroupSamplingRule>,
     /// If true, a dropped profile's totals are still stored, without stacks and with the label `__sampled__="true"`.
     pub keep_stripped_profiles: bool,
 }
@@ -136,7 +136,7 @@ pub struct UsageGroupSamplingRules {
 /// The sampling rule of one usage group.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct GroupSamplingRule {
+pub struct UsageGroupSamplingRule {
     /// Share of the profiles that is kept, from 0 to 1.
     pub probability: f64,
 }
@@ -166,7 +166,7 @@ impl UsageGroupSamplingRules {
     ///
     /// The lowest probability wins. Groups whose names are built from label values are considered only if no group with a fixed name has a
     /// rule.
-    pub fn find_keep_probability<'a>(&self, groups: &'a [UsageGroup]) -> Option<ApplicableSamplingRule<'a>> {
+    pub fn applicable_rule<'a>(&self, groups: &'a [UsageGroup]) -> Option<ApplicableSamplingRule<'a>> {
         let of = |group: &'a UsageGroup| {
             let known = self.usage_groups.get(&group.name);
             let rule = known.or_else(|| self.usage_groups.get(group.template.as_ref()?))?;
@@ -224,14 +224,14 @@ mod tests {
         let groups = groups(&[("a", "{}"), ("b", "{}"), ("t ${labels.team}", "{}")]).unwrap();
         let of = |rules: &[(&str, f64)]| {
             let rule = |(name, probability): &(&str, f64)| {
-                ((*name).to_owned(), GroupSamplingRule { probability: *probability })
+                ((*name).to_owned(), UsageGroupSamplingRule { probability: *probability })
             };
             let sampling = UsageGroupSamplingRules {
                 usage_groups: rules.iter().map(rule).collect(),
                 ..UsageGroupSamplingRules::default()
             };
             let groups = groups.groups_of_series(&labels("team=x"));
-            sampling.find_keep_probability(&groups).map(|found| (found.group.name.clone(), found.probability))
+            sampling.applicable_rule(&groups).map(|found| (found.group.name.clone(), found.probability))
         };
         let rule = |name: &str, probability| Some((name.to_owned(), probability));
         assert_eq!(of(&[]), None);

@@ -117,7 +117,7 @@ impl ProfileDecoder {
     }
 
     /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`ProfileTables`].
-    pub fn uncompressed_bytes_or_content_hash(&self) -> &[u8] {
+    pub fn content_identity_bytes(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 
@@ -156,7 +156,7 @@ impl ProfileDecoder {
     }
 
     /// Removes type parameters from the names of generic Go functions, and repairs truncated stacks. Call it only for [`Language::Go`].
-    pub fn repair_go_profile(&mut self) {
+    pub fn repair_go_names_and_stacks(&mut self) {
         let message = message(&self.inflater, self.tables.as_ref());
         go_fixes::remove_type_parameters(&mut self.profile, message, &mut self.rewritten);
         let texts = StringBuffers { message, rewritten: &self.rewritten };
@@ -167,7 +167,7 @@ impl ProfileDecoder {
     /// comes from a Pyroscope SDK, its function names are kept, because dashboards depend on them. The repairs for Go apply even then.
     pub fn repair_profiler_quirks(&mut self, language: Language, series_labels: &[(String, String)]) {
         if language == Language::Go {
-            self.repair_go_profile();
+            self.repair_go_names_and_stacks();
         }
         let message = message(&self.inflater, self.tables.as_ref());
         numeric_ids::write_as_text(&mut self.profile, message, &mut self.rewritten);
@@ -229,7 +229,7 @@ impl ProfileDecoder {
 
     /// Replaces all samples with a single sample that holds their sums and has no stack or labels. Sums saturate. Negative values count as
     /// 0, as in [`normalise`](Self::normalise).
-    pub fn replace_samples_with_totals(&mut self) {
+    pub fn collapse_into_one_sample(&mut self) {
         let columns = self.profile.sample_types.len();
         let mut sums = vec![0_i64; columns];
         for sample in &self.profile.samples {

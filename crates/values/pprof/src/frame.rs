@@ -151,7 +151,7 @@ pub struct Location {
 
 /// The samples of a profile that have the same labels. They are stored as one series per sample type.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LabelledSampleRange {
+pub struct SameLabelSampleRange {
     /// The labels of these samples, sorted by name. They include `service_name`, `__service_name__` and `__name__`, and also
     /// `__period_type__` and `__period_unit__` unless those are empty. They exclude `__type__`, `__unit__` and `__profile_type__`, which
     /// depend on the sample type.
@@ -196,7 +196,7 @@ pub struct ProfileFrame {
     /// End of each stack in `stack_locations`.
     pub stack_ends: Vec<u32>,
     /// The distinct label sets of the profile, each with the range of samples that have those labels.
-    pub groups: Vec<LabelledSampleRange>,
+    pub groups: Vec<SameLabelSampleRange>,
     /// The stack index of each sample.
     pub sample_stacks: Vec<StackIndex>,
     /// The values in row-major order: `sample_types.len()` values per sample.
@@ -209,7 +209,7 @@ pub struct ProfileFrame {
 
 impl ProfileFrame {
     /// Location indexes of a stack, leaf first.
-    pub fn stack(&self, stack: StackIndex) -> &[LocationIndex] {
+    pub fn locations_of_stack(&self, stack: StackIndex) -> &[LocationIndex] {
         let stack = stack as usize;
         let start = if stack == 0 { 0 } else { self.stack_ends[stack - 1] as usize };
         &self.stack_locations[start..self.stack_ends[stack] as usize]

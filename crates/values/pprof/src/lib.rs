@@ -48,11 +48,11 @@ pub use error::{DecodeError, RejectReason};
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
 pub use merge::{
-    FUNCTION_NAME_OF_LABEL_PLACEHOLDER, FunctionToIntern, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
+    FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
 };
 pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
-pub use split::{LabelledSampleGroup, SamplesGroupedByLabels};
-pub use sum::PprofSum;
+pub use split::{SameLabelSampleGroup, SamplesGroupedByLabels};
+pub use sum::PprofMerger;
 pub use tables::{FunctionId, LineNumber, LocationId, MappingId};
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
 pub use truncate::FlameGraphMismatch;

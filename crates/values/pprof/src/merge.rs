@@ -24,8 +24,8 @@ type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
-/// The function name that identifies the locations created by [`PprofBuilder::intern_placeholder_location_for_label`].
-pub const FUNCTION_NAME_OF_LABEL_PLACEHOLDER: &str = "\0label";
+/// The function name that identifies the locations created by [`PprofBuilder::intern_label_as_location`].
+pub const LABEL_MARKER_FUNCTION_NAME: &str = "\0label";
 
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -95,11 +95,7 @@ impl PprofMetadata {
 
     /// Metadata for a pprof file, with the real time, duration and period of the merged profiles. If their start is unknown, the
     /// metadata has `fallback_time` instead.
-    pub fn with_actual_timing(
-        profile_type: &ProfileType,
-        fallback_time: TimestampMs,
-        timing: MergedProfileTiming,
-    ) -> Self {
+    pub fn for_pprof_file(profile_type: &ProfileType, fallback_time: TimestampMs, timing: MergedProfileTiming) -> Self {
         let MergedProfileTiming { time_nanos, duration_nanos, period } = timing;
         let time_nanos = if time_nanos == 0 { fallback_time.to_ns().0 } else { time_nanos };
         Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, fallback_time) }
@@ -249,9 +245,9 @@ impl PprofBuilder {
     ///
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
-    pub fn intern_placeholder_location_for_label(&mut self, name: &str, value: &str) -> LocationIndex {
+    pub fn intern_label_as_location(&mut self, name: &str, value: &str) -> LocationIndex {
         self.intern_function_location(FunctionToIntern {
-            name: FUNCTION_NAME_OF_LABEL_PLACEHOLDER,
+            name: LABEL_MARKER_FUNCTION_NAME,
             system_name: value,
             filename: name,
             start_line: 0,

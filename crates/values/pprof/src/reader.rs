@@ -128,7 +128,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads a field number and wire type.
     #[inline(always)]
-    pub fn tag(&mut self) -> Result<(FieldNumber, WireType), ProtobufErrorMessage> {
+    pub fn read_tag(&mut self) -> Result<(FieldNumber, WireType), ProtobufErrorMessage> {
         if let [tag @ 8..0x80, rest @ ..] = self.rest {
             self.rest = rest;
             return Ok(((tag >> 3).into(), tag & 7));
@@ -244,7 +244,7 @@ impl<'a> ProtobufReader<'a> {
             WIRE_TYPE_FIXED32 => self.fixed(4),
             WIRE_TYPE_GROUP_START => loop {
                 let depth = depth.checked_sub(1).ok_or("protobuf groups are nested too deeply")?;
-                match self.tag()? {
+                match self.read_tag()? {
                     (end, WIRE_TYPE_GROUP_END) if end == number => return Ok(()),
                     (_, WIRE_TYPE_GROUP_END) => return Err("a protobuf group ends without a matching start"),
                     (inner, wire) => self.skip_nested(inner, wire, depth)?,

@@ -269,7 +269,7 @@ impl ScannedProfile {
 
     #[inline(always)]
     fn field(&mut self, reader: &mut ProtobufReader<'_>, message: &[u8]) -> Result<(), ProtobufErrorMessage> {
-        let (number, wire) = reader.tag()?;
+        let (number, wire) = reader.read_tag()?;
         // The field numbers are those of pprof's `Profile` message: 6 is a string, 2 a sample, 4 a location and 5 a function. The match
         // guard makes the compiler emit a chain of comparisons, which the CPU predicts better than a jump table.
         match number {
@@ -332,7 +332,7 @@ impl ScannedProfile {
             ..RawSample::default()
         };
         while !reader.is_empty() {
-            let (number, wire) = reader.tag()?;
+            let (number, wire) = reader.read_tag()?;
             match number {
                 // Field 1 holds the location ids, packed or one by one. Field 2 holds the values, and field 3 a label.
                 1 if wire == WIRE_TYPE_LENGTH_DELIMITED => {
@@ -389,7 +389,7 @@ impl ScannedProfile {
         // Go's encoder writes the mapping id after the lines.
         location.mapping_id = reader.optional_int(2)?.unwrap_or(location.mapping_id);
         while !reader.is_empty() {
-            let (number, wire) = reader.tag()?;
+            let (number, wire) = reader.read_tag()?;
             match number {
                 1 => location.id = reader.varint_field(wire)?,
                 2 => location.mapping_id = reader.varint_field(wire)?,
@@ -412,7 +412,7 @@ impl ScannedProfile {
         };
         let mut column = 0;
         while !reader.is_empty() {
-            match reader.tag()? {
+            match reader.read_tag()? {
                 (1, wire) => line.function_id = reader.varint_field(wire)?,
                 (2, wire) => line.line = reader.varint_field(wire)? as i64,
                 (3, WIRE_TYPE_VARINT) => column = u32::try_from(reader.varint()?).unwrap_or(0),
@@ -430,7 +430,7 @@ impl ScannedProfile {
 impl RawValueType {
     fn merge(&mut self, mut reader: ProtobufReader<'_>) -> Result<(), ProtobufErrorMessage> {
         while !reader.is_empty() {
-            let (number, wire) = reader.tag()?;
+            let (number, wire) = reader.read_tag()?;
             match number {
                 1 => self.kind = reader.varint_field(wire)? as i64,
                 2 => self.unit = reader.varint_field(wire)? as i64,
@@ -454,7 +454,7 @@ fn label(mut reader: ProtobufReader<'_>) -> Result<(RawLabel, u64), ProtobufErro
     };
     let mut value = reader.optional_int(3)?.unwrap_or(0);
     while !reader.is_empty() {
-        let (number, wire) = reader.tag()?;
+        let (number, wire) = reader.read_tag()?;
         match number {
             1 => label.key = text_index(reader.varint_field(wire)? as i64),
             2 => label.str = text_index(reader.varint_field(wire)? as i64),
@@ -469,7 +469,7 @@ fn label(mut reader: ProtobufReader<'_>) -> Result<(RawLabel, u64), ProtobufErro
 fn mapping(mut reader: ProtobufReader<'_>) -> Result<RawMapping, ProtobufErrorMessage> {
     let mut mapping = RawMapping::default();
     while !reader.is_empty() {
-        let (number, wire) = reader.tag()?;
+        let (number, wire) = reader.read_tag()?;
         match number {
             1 => mapping.id = reader.varint_field(wire)?,
             2 => mapping.memory_start = reader.varint_field(wire)?,
@@ -498,7 +498,7 @@ fn function(mut reader: ProtobufReader<'_>) -> Result<RawFunction, ProtobufError
         start_line: reader.optional_short_int(5)?.unwrap_or(0) as i64,
     };
     while !reader.is_empty() {
-        let (number, wire) = reader.tag()?;
+        let (number, wire) = reader.read_tag()?;
         match number {
             1 => function.id = reader.varint_field(wire)?,
             2 => function.name = reader.varint_field(wire)? as i64,

@@ -5,14 +5,14 @@ use std::borrow::Cow;
 use flamelake_model::{Labels, LabelsBuilder, label_name};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::frame::{LabelledSampleRange, ProfileFrame};
+use crate::frame::{ProfileFrame, SameLabelSampleRange};
 
 /// Returns the labels of the series that stores the value column `sample_type_index` of a group of samples. They are the group's labels
 /// plus `__type__`, `__unit__` and `__profile_type__`.
 ///
 /// # Panics
 /// If the group is not from this profile frame, or the column does not exist.
-pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_type_index: usize) -> Labels {
+pub fn series_labels(frame: &ProfileFrame, group: &SameLabelSampleRange, sample_type_index: usize) -> Labels {
     let text = |at| frame.strings.get(at);
     let own = group.labels.iter().map(|(name, value)| (text(*name), text(*value)));
     let mut labels = LabelsBuilder::from_labels(&Labels::from_pairs(own));
@@ -40,7 +40,7 @@ pub fn series_labels(frame: &ProfileFrame, group: &LabelledSampleRange, sample_t
 ///
 /// # Panics
 /// In the same cases as [`series_labels`].
-pub fn series_fingerprint(frame: &ProfileFrame, group: &LabelledSampleRange, sample_type_index: usize) -> u128 {
+pub fn series_fingerprint(frame: &ProfileFrame, group: &SameLabelSampleRange, sample_type_index: usize) -> u128 {
     let column = frame.sample_types[sample_type_index];
     let period = frame.period_type;
     let labels = group.labels.iter().flat_map(|(name, value)| [*name, *value]);
@@ -55,7 +55,7 @@ pub fn series_fingerprint(frame: &ProfileFrame, group: &LabelledSampleRange, sam
 
 /// Returns the `__name__` label of a group of samples, which a relabel rule may have changed. If the group lacks it, returns the name of
 /// the whole profile.
-fn group_name<'a>(frame: &'a ProfileFrame, group: &LabelledSampleRange) -> &'a str {
+fn group_name<'a>(frame: &'a ProfileFrame, group: &SameLabelSampleRange) -> &'a str {
     let own = group.labels.iter().find(|(name, _)| frame.strings.get(*name) == label_name::NAME);
     own.map_or_else(|| frame.strings.get(frame.name), |(_, value)| frame.strings.get(*value))
 }

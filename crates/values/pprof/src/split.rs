@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use flamelake_model::label_name;
-use flamelake_model::sample_ids::{SampleIdLabel, SampleIdValue};
+use flamelake_model::sample_ids::{CorrelationId, CorrelationIdLabel};
 
 use crate::error::DecodeError;
 use crate::normalise::NormalisedSamples;
@@ -29,14 +29,14 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 #[derive(Clone, Debug, Default)]
 pub struct SamplesGroupedByLabels {
     /// The groups, in order of first appearance.
-    pub groups: Vec<LabelledSampleGroup>,
+    pub groups: Vec<SameLabelSampleGroup>,
     /// For each distinct set of sample labels: the span id and trace id found in it, and the index in `groups` to which its samples belong.
     pub(crate) sets: Vec<SetIds>,
 }
 
 /// Samples with equal labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LabelledSampleGroup {
+pub struct SameLabelSampleGroup {
     /// The series labels and the samples' string labels, sorted by name. A name occurs twice if the client repeated a series label.
     pub labels: Vec<(String, String)>,
     pub(crate) number: u32,
@@ -54,11 +54,11 @@ pub(crate) struct SetIds {
 impl SetIds {
     /// Extracts the span id or trace id from a label's value, and stores it in `self`. Returns true if the label must be removed, and false
     /// if it remains a label of the series.
-    fn take(&mut self, label: SampleIdLabel, value: &[u8]) -> bool {
-        let is_datadog = matches!(label, SampleIdLabel::DatadogSpan | SampleIdLabel::DatadogRoot);
+    fn take(&mut self, label: CorrelationIdLabel, value: &[u8]) -> bool {
+        let is_datadog = matches!(label, CorrelationIdLabel::DatadogSpan | CorrelationIdLabel::DatadogRoot);
         match label.parse(value) {
-            Some(SampleIdValue::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
-            Some(SampleIdValue::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => {
+            Some(CorrelationId::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
+            Some(CorrelationId::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => {
                 self.trace = trace
             }
             // A sample can store only one span id and one trace id. If an id from Datadog's tracers cannot be stored, it stays a label, so
@@ -78,13 +78,14 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);
     for (name, value) in series {
-        let Some(label @ (SampleIdLabel::Span | SampleIdLabel::Trace | SampleIdLabel::Profile)) =
-            SampleIdLabel::from_name(name.as_bytes())
+        let Some(label @ (CorrelationIdLabel::Span | CorrelationIdLabel::Trace | CorrelationIdLabel::Profile)) =
+            CorrelationIdLabel::from_name(name.as_bytes())
         else {
             continue;
         };
         ids.take(label, value.as_bytes());
-        if label == SampleIdLabel::Profile && matches!(label.parse(value.as_bytes()), Some(SampleIdValue::Span(_))) {
+        if label == CorrelationIdLabel::Profile && matches!(label.parse(value.as_bytes()), Some(CorrelationId::Span(_)))
+        {
             labels.to_mut().retain(|(other, _)| other != name);
         }
     }
@@ -111,8 +112,8 @@ pub(crate) fn split(
         own.clear();
         let ids = &mut split.sets[set];
         for [key, value] in normalised.label_set_at(set as u32) {
-            match SampleIdLabel::from_name(text(*key)) {
-                Some(label @ (SampleIdLabel::Span | SampleIdLabel::Trace | SampleIdLabel::Profile)) => {
+            match CorrelationIdLabel::from_name(text(*key)) {
+                Some(label @ (CorrelationIdLabel::Span | CorrelationIdLabel::Trace | CorrelationIdLabel::Profile)) => {
                     _ = ids.take(label, text(*value))
                 }
                 _ => own.push((*key, *value)),
@@ -121,7 +122,7 @@ pub(crate) fn split(
         // Now extract the ids from the labels that Datadog's tracers set. They come last, so that an id from a standard span or trace label
         // takes precedence.
         own.retain(|(key, value)| {
-            !SampleIdLabel::from_name(text(*key)).is_some_and(|label| ids.take(label, text(*value)))
+            !CorrelationIdLabel::from_name(text(*key)).is_some_and(|label| ids.take(label, text(*value)))
         });
         ids.group = match numbers.get(&own) {
             Some(number) => *number,
@@ -133,7 +134,7 @@ pub(crate) fn split(
                 if label_bytes > LABEL_BYTES_MAX {
                     return Err(DecodeError::TooManyLabelBytes { limit: LABEL_BYTES_MAX });
                 }
-                split.groups.push(LabelledSampleGroup { labels: merged_labels(&series, pairs), number });
+                split.groups.push(SameLabelSampleGroup { labels: merged_labels(&series, pairs), number });
                 numbers.insert(own.clone(), number);
                 number
             }
@@ -194,7 +195,7 @@ const SERVER_LABELS: [&str; 11] = [
     label_name::LABEL_MARKING_HOURLY_SUMS,
     label_name::CONVERT_TO_DELTAS_LABEL,
     label_name::TYPE_LABEL_FOR_EMPTY_PROFILES,
-    label_name::IGNORED_ORDER_LABEL,
+    label_name::CLIENT_ORDER_HINT,
     label_name::INTERNAL_SERVICE_NAME_LABEL,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,

@@ -6,15 +6,15 @@ use crate::PprofBuilder;
 
 /// The running sum of encoded pprof profiles.
 #[derive(Debug)]
-pub struct PprofSum(PprofBuilder);
+pub struct PprofMerger(PprofBuilder);
 
-impl Default for PprofSum {
+impl Default for PprofMerger {
     fn default() -> Self {
         Self(PprofBuilder::new())
     }
 }
 
-impl PprofAccumulator for PprofSum {
+impl PprofAccumulator for PprofMerger {
     fn add(&mut self, profile: &[u8]) -> Result<(), String> {
         self.0.merge_encoded(profile).map_err(|error| error.to_string())
     }

@@ -80,7 +80,7 @@ fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFi
     let mut has_samples = false;
     while !reader.is_empty() {
         let start = encoded.len() - reader.rest.len();
-        match reader.tag()? {
+        match reader.read_tag()? {
             (2, wire) => {
                 let mut sample = reader.nested_message(wire)?;
                 sample.optional_message(1)?;

@@ -305,14 +305,14 @@ pub struct RefusedApiClientAndReason {
 #[schemars(rename = "ChangeList")]
 pub struct AdminChangeList {
     /// The changes, newest first.
-    pub changes: Vec<AdminChange>,
+    pub changes: Vec<AdminAuditEntry>,
 }
 
 /// An entry in the history of changes to tenants and tokens. If the stored entry is damaged, only `version` is set, and `action` describes
 /// the damage.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "AdminChange")]
-pub struct AdminChange {
+pub struct AdminAuditEntry {
     pub version: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at_ms: Option<i64>,

@@ -46,7 +46,7 @@ pub struct ClusterMemberReport {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ForgetForm")]
-pub struct RemoveClusterMemberForm {
+pub struct RemoveClusterMemberRequest {
     pub id: String,
     /// Confirms that data may be lost. You must set it to remove a member that keeps its write-ahead log on a local disk, because no other
     /// server can recover that log.
@@ -72,7 +72,7 @@ pub struct ClusterMemberHealth {
 /// The current status of a compactor.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct CompactorStatus {
-    pub merges: Vec<MergeStatus>,
+    pub merges: Vec<RunningCompaction>,
     /// When the compactor last finished a round of merges without any failure, in Unix milliseconds. The time is rounded down to whole
     /// seconds. It is 0 before the first such round.
     pub last_merge_round_ms: i64,
@@ -93,7 +93,7 @@ pub struct BlockExcludedFromMerging {
 /// A merge in progress.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MergeStatus")]
-pub struct MergeStatus {
+pub struct RunningCompaction {
     pub tenant: String,
     /// The compaction level of the block that the merge produces.
     pub level: u32,

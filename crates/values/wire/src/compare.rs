@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 pub struct CompareRequest {
     /// A profile type ID, or the short name of a kind of profile, such as `memory`.
     pub profile_type: String,
-    pub baseline: ComparisonSelection,
-    pub candidate: ComparisonSelection,
+    pub baseline: ComparisonSideRequest,
+    pub candidate: ComparisonSideRequest,
     #[serde(default)]
     pub by: SelfOrTotal,
     /// The confidence level of the statistical test. With 0.95, the probability of reporting any change that is only noise is 5 %.
@@ -36,7 +36,7 @@ pub struct CompareRequest {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "SideRequest")]
-pub struct ComparisonSelection {
+pub struct ComparisonSideRequest {
     /// A label selector such as `{version="1"}`. Empty selects all profiles.
     #[serde(default)]
     pub query: String,

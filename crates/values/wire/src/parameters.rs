@@ -31,7 +31,7 @@ pub fn to_urlencoded_form(parameters: &impl Serialize) -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Part")]
-pub enum OptionalReportPart {
+pub enum ProfileReportSection {
     Series,
     Sums,
     Functions,
@@ -44,9 +44,9 @@ pub enum OptionalReportPart {
     Places,
 }
 
-impl OptionalReportPart {
+impl ProfileReportSection {
     /// Returns the string that requests this part in the parameter `include`, such as `callers`.
-    pub fn name(self) -> String {
+    pub fn parameter_value(self) -> String {
         json!(self).as_str().unwrap_or_default().to_owned()
     }
 }
@@ -64,7 +64,7 @@ pub struct ProfileReportParameters {
     pub until: String,
     pub group_by: Vec<String>,
     /// The optional parts to include in the report. Repeat the parameter, or separate the parts with commas.
-    #[schemars(with = "Vec<OptionalReportPart>")]
+    #[schemars(with = "Vec<ProfileReportSection>")]
     pub include: Vec<String>,
     /// The time between two points, in seconds or as a duration such as `15s`. A series may have at most 11,000 points. The series of all
     /// groups or functions may have at most 2,000,000 values together.

@@ -21,7 +21,7 @@ pub struct RefusalList<Reason = String> {
     pub discarded: Vec<Refusal<Reason>>,
     /// The refusals of the last hour, summarised by service and reason, newest first.
     #[serde(default)]
-    pub recent: Vec<PushRefusalSummary>,
+    pub recent: Vec<RefusedProfileTally>,
     /// The number of distributors that did not respond. Their refusals are missing from the lists.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
@@ -43,7 +43,7 @@ pub struct Refusal<Reason = String> {
 /// refusal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RefusalSummary")]
-pub struct PushRefusalSummary {
+pub struct RefusedProfileTally {
     pub time_ms: i64,
     pub reason: String,
     /// The service that sent the profiles. Empty if the server could not determine it.

@@ -254,7 +254,7 @@ async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::
     ];
     let Some(mut cluster) = Cluster::prepare(who, options().flags(quick))? else { return Ok(()) };
     for name in ["a", "b"] {
-        cluster.add_with_flags(name, "all", &minio.server_flags().collect::<Vec<_>>()).await?;
+        cluster.add_with_flags(name, "all", &minio.flamelake_storage_flags().collect::<Vec<_>>()).await?;
     }
     let clients = |tenant: &str| ["a", "b"].map(|name| cluster.client(name).with_tenant(tenant));
     let to = tempfile::tempdir()?;

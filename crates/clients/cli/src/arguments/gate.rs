@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use clap::Args;
-use flamelake_analysis::compare::{Comparison, ExcessiveCostGrowth, SlowdownCheckOutcome, format_percent_change};
+use flamelake_analysis::compare::{Comparison, ExcessiveCostGrowth, RegressionCheckOutcome, format_percent_change};
 
 use super::percent;
 use crate::exit::ErrorWithExitCode;
@@ -37,7 +37,7 @@ impl GateArgs {
         let Some(most) = self.fail_over else { return Ok(Vec::new()) };
         let outcome = found.describe_cost_growth_check(most / 100.0, str::to_owned);
         match found.check_cost_growth_limit(most / 100.0) {
-            SlowdownCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
+            RegressionCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
                 let growth = growth * 100.0;
                 let same = if self.same_load { "load" } else { "work" };
                 let caveat = if found.tested == 0 { "; with so few profiles, chance was not ruled out" } else { "" };
@@ -48,7 +48,7 @@ impl GateArgs {
                     None => format!("the total grew by {growth:.2} % for the same load, more than {most} %{caveat}"),
                 }));
             }
-            undecided if undecided.is_undecided() && self.fail_undecided => bail!(ErrorWithExitCode::Empty(outcome)),
+            undecided if undecided.is_inconclusive() && self.fail_undecided => bail!(ErrorWithExitCode::Empty(outcome)),
             _ => {}
         }
         let work = found.work_change.zip(found.total_change).filter(|(work, total)| work.min(*total) * 100.0 > most);

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 
 use crate::function_choice::FunctionArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -29,7 +29,7 @@ impl Callers {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
         let (function, others) = &self.function.find(view, queries).await?;
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Callers],
+            include: vec![ProfileReportSection::Callers],
             functions: vec![function.clone()],
             depth: Some(self.depth),
             ..queries.new_cost_report_request()

@@ -5,7 +5,7 @@ use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_client::compare::ComparedProfiles;
-use flamelake_client::compare::compare_profile_selections;
+use flamelake_client::compare::compare_if_any_profiles;
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::SeriesArgs;
@@ -121,7 +121,7 @@ impl Diff {
             same_load: self.gate.same_load,
             all_functions: false,
         };
-        let compared = compare_profile_selections(&base, &queries, &options).await?;
+        let compared = compare_if_any_profiles(&base, &queries, &options).await?;
         let Some(ComparedProfiles { profile_type_ids: types, comparison: found }) = compared else {
             show_warnings(queries.client());
             let nothing = explain_empty(&queries).await;
@@ -190,7 +190,7 @@ impl Diff {
 mod tests {
     use clap::Parser;
     use flamelake_analysis::compare::{
-        CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest, ProfileSetTotals,
+        FunctionCostChange, FunctionWithTooFewProfiles, LoadAdjustedChange, ProfileSetTotals,
     };
 
     use super::*;
@@ -216,7 +216,7 @@ mod tests {
             relative: Some(change * 10.0),
             p: 0.0001,
             p_adjusted: 0.001,
-            same_work: CostChangeAtEqualWork {
+            same_work: LoadAdjustedChange {
                 change,
                 low: change - 0.001,
                 high: change + 0.001,
@@ -263,8 +263,7 @@ mod tests {
             code(&["--fail-over", "5", "--same-load"], &slower),
             "the total grew by 94.00 % for the same load, more than 5 %"
         );
-        let unjudged =
-            FunctionWithoutSignificanceTest { reason: "few".to_owned(), ..FunctionWithoutSignificanceTest::default() };
+        let unjudged = FunctionWithTooFewProfiles { reason: "few".to_owned(), ..FunctionWithTooFewProfiles::default() };
         let nothing = Comparison { unjudged: vec![unjudged], ..Comparison::default() };
         assert!(check(&[], &nothing).is_ok());
         assert!(code(&["--fail-over", "1%"], &nothing).ends_with("was not checked: few"));

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 
 use crate::arguments::SeriesArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -36,7 +36,7 @@ impl Flamegraph {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Callees],
+            include: vec![ProfileReportSection::Callees],
             depth: Some(self.depth),
             ..queries.new_cost_report_request()
         };

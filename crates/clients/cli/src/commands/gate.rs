@@ -153,13 +153,13 @@ impl Gate {
         }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
-        if let Some(BlamedFunction { name: function, explanation }) = worst.comparison.find_main_regression_explanation_mut() {
+        if let Some(BlamedFunction { name: function, explanation }) = worst.comparison.blamed_function_mut() {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }
         // If the cost of garbage collection grew, try to explain that with allocation profiles. Errors are ignored, because most files have
         // no allocation data.
-        if worst.comparison.blames_garbage_collection()
+        if worst.comparison.is_garbage_collection_regression()
             && let Ok(allocations) = runs.read("alloc", &filter, bound).await.map(Builds::judge)
             && let Some(same) = allocations.benchmarks.iter().find(|benchmark| benchmark.name == worst.name)
         {

@@ -3,7 +3,7 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_client::findings::finding_page_url_parameters;
+use flamelake_client::findings::evidence_link_parameters;
 use flamelake_client::selector::selected_service_names;
 use serde::Serialize;
 
@@ -87,7 +87,7 @@ impl Overview {
             bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
         let links =
-            Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &finding_page_url_parameters(it))));
+            Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &evidence_link_parameters(it))));
         self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }

@@ -4,7 +4,7 @@ use anyhow::ensure;
 use clap::Args;
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
@@ -69,7 +69,7 @@ fn for_table(view: &View, report: &AggregatedProfileReport) -> AggregatedProfile
 
 fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> CostReportRequest {
     CostReportRequest {
-        include: vec![OptionalReportPart::Functions],
+        include: vec![ProfileReportSection::Functions],
         by: if cumulative { SelfOrTotal::Total } else { SelfOrTotal::Own },
         limit: limit(view, rows, FUNCTION_LINES),
         ..queries.new_cost_report_request()

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 
 use flamelake_analysis::reading::AggregatedProfileValue;
-use flamelake_analysis::reading_text::rounded_average_or_sample_sum;
+use flamelake_analysis::reading_text::value_in_sample_unit;
 use flamelake_analysis::report::CallerOrCalleeRow;
-use flamelake_client::readings::{prune_call_tree, share_of_root};
+use flamelake_client::readings::{prune_call_tree, total_share_of_root};
 use serde_json::json;
 
 use super::canvas::{colour, value_text};
@@ -52,7 +52,7 @@ pub(crate) fn flamegraph(tree: &[CallerOrCalleeRow], cut: FrameLimits, screen: &
     let indent_max = columns.map_or(usize::MAX, |columns| columns.saturating_sub(before) / 2);
     let mut out = String::new();
     for frame in frames {
-        let share = share_of_root(frame, tree) * 100.0;
+        let share = total_share_of_root(frame, tree) * 100.0;
         let bar = screen.paint(colour(share), &format!("{:bar_columns$}", bar(share, bar_columns, screen)));
         let indent = frame.depth.min(indent_max);
         let deep = if frame.depth > indent { format!("{}: ", frame.depth) } else { String::new() };
@@ -104,8 +104,8 @@ pub(crate) fn flamegraph_rows(tree: &[CallerOrCalleeRow], cut: FrameLimits, whol
         rows.push(vec![
             json!(depth),
             json!(function),
-            json!(rounded_average_or_sample_sum(whole.measure, own.sum, own.value)),
-            json!(rounded_average_or_sample_sum(whole.measure, total.sum, total.value)),
+            json!(value_in_sample_unit(whole.measure, own.sum, own.value)),
+            json!(value_in_sample_unit(whole.measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(whole.value_unit),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use flamelake_analysis::reading_text::rounded_average_or_sample_sum;
+use flamelake_analysis::reading_text::value_in_sample_unit;
 use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal, SourceLineCost};
 use serde_json::json;
 
@@ -46,9 +46,10 @@ impl Listing<'_> {
         for (side, report) in self.sides() {
             for SourceLineCost { place, own, total, .. } in &report.lines {
                 let mut row = vec![json!(side), json!(self.function), json!(place.file), json!(place.line)];
-                row.extend([own, total].map(|amount| {
-                    json!(rounded_average_or_sample_sum(report.total.measure, amount.sum, amount.value))
-                }));
+                row.extend(
+                    [own, total]
+                        .map(|amount| json!(value_in_sample_unit(report.total.measure, amount.sum, amount.value))),
+                );
                 row.extend([json!(own.value), json!(total.value), json!(report.total.value_unit)]);
                 rows.push(row);
             }

@@ -1,13 +1,13 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
 use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::overview::topic::measurement_display_name;
+use flamelake_analysis::overview::topic::profile_kind_title;
 use flamelake_analysis::overview::{
-    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MeasurementOverview, MissingProfileKind,
+    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MissingProfileKind, ProfileTypeOverview,
     ServiceOverviewResponse, TraceReport,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_client::overview::format_cli_command;
+use flamelake_client::overview::top_or_diff_command;
 
 use super::findings::{finding, release};
 use super::terminal::Screen;
@@ -43,7 +43,7 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
-        parts.push(title + &draw_functions(&part.functions, screen) + &line(&format_cli_command(&part.to), screen));
+        parts.push(title + &draw_functions(&part.functions, screen) + &line(&top_or_diff_command(&part.to), screen));
     }
     parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
@@ -67,10 +67,10 @@ fn line(text: &str, screen: &Screen) -> String {
 fn draw_lead(lead: &InvestigationHint, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
-    title + &screen.paragraph(&lead.text, 2) + &place + &line(&format_cli_command(&lead.to), screen)
+    title + &screen.paragraph(&lead.text, 2) + &place + &line(&top_or_diff_command(&lead.to), screen)
 }
 
-fn draw_kind(kind: &MeasurementOverview, zone: Zone, screen: &Screen) -> String {
+fn draw_kind(kind: &ProfileTypeOverview, zone: Zone, screen: &Screen) -> String {
     let format = |value| format_aggregated_value(value, &kind.total.value_unit);
     let mut out = heading(&format!("{}: {}", kind.title, kind.total.text), screen);
     out += &format!("  {}\n", draw_chart(&kind.series, screen));
@@ -101,9 +101,8 @@ fn draw_functions(functions: &[FunctionWithHottestLine], screen: &Screen) -> Str
 
 fn draw_costs(title: &str, rows: &[EndpointOrPodCosts], screen: &Screen) -> String {
     let draw = |row: &EndpointOrPodCosts| {
-        let costs = Vec::from_iter(
-            row.costs.iter().map(|cost| format!("{} {}", measurement_display_name(&cost.to.kind), cost.text)),
-        );
+        let costs =
+            Vec::from_iter(row.costs.iter().map(|cost| format!("{} {}", profile_kind_title(&cost.to.kind), cost.text)));
         screen.paragraph(&format!("{}: {}", row.value, costs.join(", ")), 2)
     };
     if rows.is_empty() { String::new() } else { heading(title, screen) + &String::from_iter(rows.iter().map(draw)) }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::AggregatedProfileValue;
-use flamelake_analysis::reading_text::rounded_average_or_sample_sum;
+use flamelake_analysis::reading_text::value_in_sample_unit;
 use flamelake_analysis::report::AggregatedProfileReport;
 use serde_json::json;
 
@@ -72,7 +72,7 @@ pub(crate) fn series_rows(report: &AggregatedProfileReport) -> Rows {
             }
             rows.push(vec![
                 json!(start.saturating_add(report.step_ms).min(report.until_ms)),
-                json!(rounded_average_or_sample_sum(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
+                json!(value_in_sample_unit(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
                 json!(labels),
                 json!(report.from_ms.max(*start)),
                 json!(value),

@@ -70,7 +70,7 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::compare::CostChangeAtEqualWork;
+    use flamelake_analysis::compare::LoadAdjustedChange;
 
     use super::super::rows::CliOutputFormat;
     use super::*;
@@ -81,7 +81,7 @@ mod tests {
             function: function.to_owned(),
             own,
             total: own,
-            same_work: CostChangeAtEqualWork { change, ..CostChangeAtEqualWork::default() },
+            same_work: LoadAdjustedChange { change, ..LoadAdjustedChange::default() },
         };
         let functions =
             vec![shares("a", [0.5, 0.25], -0.375), shares("c", [0.0, 0.125], 0.0625), shares("b", [0.5, 0.625], 0.0)];

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_analysis::money::YearlyCost;
 use flamelake_analysis::reading::AggregationMethod;
-use flamelake_analysis::reading_text::{format_aggregation_details, rounded_average_or_sample_sum};
+use flamelake_analysis::reading_text::{format_aggregation_details, value_in_sample_unit};
 use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow, LabelGroupRow};
 use flamelake_model::stack_filter::StackFilter;
 use serde_json::{Value, json};
@@ -84,8 +84,8 @@ pub(crate) fn top_rows(report: &AggregatedProfileReport) -> Rows {
     for FunctionRow { function, own, total, .. } in &report.functions {
         rows.push(vec![
             json!(function),
-            json!(rounded_average_or_sample_sum(measure, own.sum, own.value)),
-            json!(rounded_average_or_sample_sum(measure, total.sum, total.value)),
+            json!(value_in_sample_unit(measure, own.sum, own.value)),
+            json!(value_in_sample_unit(measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(report.total.value_unit),
@@ -183,7 +183,7 @@ pub(crate) fn group_rows(report: &AggregatedProfileReport) -> Rows {
         let reading = &group.reading;
         rows.push(vec![
             json!(group_name(group)),
-            json!(rounded_average_or_sample_sum(reading.measure, reading.sum, reading.value) as f64),
+            json!(value_in_sample_unit(reading.measure, reading.sum, reading.value) as f64),
             json!(reading.profiles),
             json!(reading.value),
             json!(reading.value_unit),

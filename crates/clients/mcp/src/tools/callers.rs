@@ -1,7 +1,7 @@
 //! `callers_and_callees`: the lines and callers of one function, and the functions that it calls.
 
 use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -49,14 +49,18 @@ impl ToolCall for CallersAndCallees {
         let name = &found.name;
         let depth = limit(self.depth, DEPTH, DEPTH_MAX);
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Functions, OptionalReportPart::Callers, OptionalReportPart::Callees],
+            include: vec![
+                ProfileReportSection::Functions,
+                ProfileReportSection::Callers,
+                ProfileReportSection::Callees,
+            ],
             functions: vec![name.clone()],
             // Request one extra level, to detect whether deeper frames are omitted.
             depth: Some(depth + 1),
             ..profiles.request()
         };
         // Request the costs per source line separately. Older servers reject that request, and the rest of the answer is useful without it.
-        let of_lines = CostReportRequest { include: vec![OptionalReportPart::Lines], ..request.clone() };
+        let of_lines = CostReportRequest { include: vec![ProfileReportSection::Lines], ..request.clone() };
         let (report, lines, locations) =
             futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));
         let report = report?;

@@ -1,7 +1,7 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
 use flamelake_analysis::compare::{
-    Comparison, CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest, ProfileComparisonOptions,
+    Comparison, FunctionCostChange, FunctionWithTooFewProfiles, LoadAdjustedChange, ProfileComparisonOptions,
 };
 use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_client::compare::ComparisonSide;
@@ -119,7 +119,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     // safe, including the units, which also come from profiles.
     let summary = escape(&found.summarise(quote));
     page.line(&summary);
-    let per = if found.per_profile { " per profile" } else { found.per_profile_or_pod_suffix() };
+    let per = if found.per_profile { " per profile" } else { found.cost_scope_suffix() };
     for (title, name, profiles, side) in
         [("Before", "before", before, &found.baseline), ("After", "after", after, &found.candidate)]
     {
@@ -152,7 +152,7 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
 /// Adds the functions that have too few profiles for a statistical test to the answer. Those with a large cost difference are listed, but
 /// only if no significant change was found. All others are only counted.
 fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocations) {
-    let large: Vec<&FunctionWithoutSignificanceTest> =
+    let large: Vec<&FunctionWithTooFewProfiles> =
         found.unjudged.iter().filter(|one| one.same_work.change.abs() >= UNJUDGED_MIN).collect();
     let mut listed = 0;
     if let Some(first) = large.first().filter(|_| found.changed.is_empty()) {
@@ -168,24 +168,18 @@ fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocatio
 }
 
 fn change_row(change: &FunctionCostChange, locations: &SourceLocations) -> Row {
-    let CostChangeAtEqualWork { low, high, .. } = change.same_work;
+    let LoadAdjustedChange { low, high, .. } = change.same_work;
     let interval = format!(" ({:+.1} to {:+.1})", low * 100.0, high * 100.0);
     let mut row = row(&change.function, [change.baseline, change.candidate], &change.same_work, &interval, locations);
     row.json["p"] = json!(change.p_adjusted);
     row
 }
 
-fn untested_row(one: &FunctionWithoutSignificanceTest, locations: &SourceLocations) -> Row {
+fn untested_row(one: &FunctionWithTooFewProfiles, locations: &SourceLocations) -> Row {
     row(&one.function, [one.baseline, one.candidate], &one.same_work, "", locations)
 }
 
-fn row(
-    name: &str,
-    shares: [f64; 2],
-    change: &CostChangeAtEqualWork,
-    interval: &str,
-    locations: &SourceLocations,
-) -> Row {
+fn row(name: &str, shares: [f64; 2], change: &LoadAdjustedChange, interval: &str, locations: &SourceLocations) -> Row {
     let before = escape(&change.before);
     let after = escape(&change.after);
     let relative = change.format_relative_change();

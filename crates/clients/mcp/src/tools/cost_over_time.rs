@@ -3,7 +3,7 @@
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{AggregatedProfileReport, LabelGroupRow};
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -71,7 +71,7 @@ impl ToolCall for CostOverTime {
             group_by: label.into_iter().map(str::to_owned).collect(),
             step_ms: Some(step_ms),
             limit: Some(if found.is_some() { GROUPS_SEARCHED_MAX } else { GROUPS }),
-            include: vec![OptionalReportPart::Series, OptionalReportPart::Sums],
+            include: vec![ProfileReportSection::Series, ProfileReportSection::Sums],
             ..profiles.request()
         };
         let report = context.report(&request).await?;
@@ -180,7 +180,11 @@ async fn function_columns(
         };
         requests.push(CostReportRequest {
             step_ms: Some(all.step_ms),
-            include: vec![OptionalReportPart::Functions, OptionalReportPart::FunctionSeries, OptionalReportPart::Sums],
+            include: vec![
+                ProfileReportSection::Functions,
+                ProfileReportSection::FunctionSeries,
+                ProfileReportSection::Sums,
+            ],
             functions: vec![function.to_owned()],
             ..whole
         });

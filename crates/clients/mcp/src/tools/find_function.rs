@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow};
 use flamelake_client::functions::{FunctionSearch, FunctionSearchResponse};
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::label_name::SERVICE_NAME;
 use schemars::JsonSchema;
@@ -67,7 +67,7 @@ impl ToolCall for FindFunction {
             ..profiles.request()
         };
         let index = context.client.search_functions(&search, &profiles.stored_types);
-        let (index, all) = futures::try_join!(index, context.client.fetch_cost_report(&by_service))?;
+        let (index, all) = futures::try_join!(index, context.client.fetch_aggregated_report(&by_service))?;
         let files = files(&index);
         // Query only the services in which the search found a matching function. If the search result was truncated, query all services,
         // because matches may be missing from it.
@@ -77,7 +77,7 @@ impl ToolCall for FindFunction {
         let mut requests = Vec::new();
         for service in services.iter().take(SERVICES_MAX) {
             requests.push(CostReportRequest {
-                include: vec![OptionalReportPart::Functions],
+                include: vec![ProfileReportSection::Functions],
                 regex: Some(pattern.clone()),
                 by: SelfOrTotal::Total,
                 limit: Some(limit),

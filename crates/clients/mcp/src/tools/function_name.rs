@@ -1,7 +1,7 @@
 //! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
 use flamelake_analysis::function_name::ends_with_name_segment;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::context::Context;
@@ -40,7 +40,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     }
     let names = candidate_names(text);
     let request = CostReportRequest {
-        include: vec![OptionalReportPart::Functions],
+        include: vec![ProfileReportSection::Functions],
         by: SelfOrTotal::Total,
         limit: Some(CANDIDATES),
         ..profiles.request()

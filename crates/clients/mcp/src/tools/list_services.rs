@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::kind::group_types_by_measurement;
+use flamelake_analysis::kind::group_equivalent_profile_types;
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
@@ -140,11 +140,11 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
     let mut stored: Vec<String> = types.values().flatten().cloned().collect();
     stored.sort();
     stored.dedup();
-    let mut names: Vec<String> = group_types_by_measurement(&stored).into_iter().map(|kind| kind.name).collect();
+    let mut names: Vec<String> = group_equivalent_profile_types(&stored).into_iter().map(|kind| kind.name).collect();
     if !wanted.trim().is_empty() {
         names = vec![wanted.to_owned()];
     } else if with_types(all.clone(), "cpu", &stored).is_ok() {
-        // Rank by CPU time first. `group_types_by_measurement` would not list CPU time first if it is stored only as sample counts.
+        // Rank by CPU time first. `group_equivalent_profile_types` would not list CPU time first if it is stored only as sample counts.
         names.insert(0, "cpu".to_owned());
     }
     let mut unranked: Vec<&str> = types.keys().map(String::as_str).collect();

@@ -1,8 +1,8 @@
 //! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
 use flamelake_analysis::overview::{
-    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MeasurementOverview, MissingProfileKind,
-    TraceSamplesInService,
+    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MissingProfileKind, ProfileTypeOverview,
+    ServiceTraceSummary,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use schemars::JsonSchema;
@@ -150,7 +150,7 @@ fn list_functions(functions: &[FunctionWithHottestLine]) -> (String, Vec<Value>)
     functions.iter().take(FUNCTIONS).map(describe).unzip()
 }
 
-fn kind_row(kind: &MeasurementOverview) -> Row {
+fn kind_row(kind: &ProfileTypeOverview) -> Row {
     let (lines, functions) = list_functions(&kind.functions);
     let [title, name, cost] = [&kind.title, &kind.to.kind, &kind.total.text].map(|text| escape(text));
     let text = format!("{title} (profile_type {name}): {cost}{lines}");
@@ -162,7 +162,7 @@ fn costs_row(what: &str, row: &EndpointOrPodCosts) -> Row {
     text_row(format!("{what} {}: {}", quote(&row.value), costs.join(", ")))
 }
 
-fn part_row(part: &TraceSamplesInService) -> Row {
+fn part_row(part: &ServiceTraceSummary) -> Row {
     let (lines, functions) = list_functions(&part.functions);
     let cost = escape(&format!("{} {}", part.title, part.text));
     let [service, endpoint, pod] = [&part.to.service, &part.endpoint, &part.pod].map(|text| quote(text));

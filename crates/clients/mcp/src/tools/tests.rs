@@ -7,10 +7,10 @@ use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
 use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::compare::{Comparison, CostChangeAtEqualWork, FunctionCostChange};
+use flamelake_analysis::compare::{Comparison, FunctionCostChange, LoadAdjustedChange};
 use flamelake_analysis::overview::{
     EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, ProfileQueryLink,
-    ServiceOverviewResponse, TraceReport, TraceSamplesInService,
+    ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
 };
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::report::{
@@ -228,10 +228,10 @@ fn comparison() -> Comparison {
         relative: None,
         p: 1e-9,
         p_adjusted: 1e-7,
-        same_work: CostChangeAtEqualWork {
+        same_work: LoadAdjustedChange {
             change: candidate - baseline,
             text: "+0.400 cores".to_owned(),
-            ..CostChangeAtEqualWork::default()
+            ..LoadAdjustedChange::default()
         },
     };
     let changed = vec![change("json.Marshal", 0.1, 0.5), change(BAD, 0.0, 0.01)];
@@ -265,11 +265,11 @@ fn overview() -> ServiceOverviewResponse {
 
 fn trace() -> TraceReport {
     let functions = vec![FunctionWithHottestLine { function: BAD.to_owned(), ..FunctionWithHottestLine::default() }];
-    let parts = vec![TraceSamplesInService {
+    let parts = vec![ServiceTraceSummary {
         endpoint: BAD.to_owned(),
         functions,
         to: lead().to,
-        ..TraceSamplesInService::default()
+        ..ServiceTraceSummary::default()
     }];
     TraceReport { parts, waits: vec![lead()], ..TraceReport::default() }
 }

@@ -20,14 +20,14 @@ async fn grow(budget: &Arc<QueryMemoryBudget>, mebibytes: usize) -> Result<bool,
             assert!(budget.reserved_bytes() <= 132 << 20, "only small queries may exceed the budget");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        QueryMemoryAccount::current().should_save_memory()
+        QueryMemoryAccount::current().should_minimise_memory_use()
     };
     budget.run_query(query).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn queries_that_fit_alone_all_succeed() {
-    let budget = budget(MemoryPressure::unlimited());
+    let budget = budget(MemoryPressure::disabled());
     let outcomes = join_all((0..8).map(|_| grow(&budget, 100))).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     assert_eq!(budget.reserved_bytes(), 0);
@@ -36,7 +36,7 @@ async fn queries_that_fit_alone_all_succeed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_largest_query_gives_way() {
-    let budget = budget(MemoryPressure::unlimited());
+    let budget = budget(MemoryPressure::disabled());
     let later = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         grow(&budget, 30).await
@@ -46,7 +46,7 @@ async fn the_largest_query_gives_way() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_that_has_given_way_is_not_starved_by_later_ones() {
-    let budget = budget(MemoryPressure::unlimited());
+    let budget = budget(MemoryPressure::disabled());
     let later = (1..40).map(async |at| {
         tokio::time::sleep(at * Duration::from_millis(60)).await;
         grow(&budget, 40).await
@@ -57,7 +57,7 @@ async fn a_query_that_has_given_way_is_not_starved_by_later_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
-    let budget = budget(MemoryPressure::unlimited());
+    let budget = budget(MemoryPressure::disabled());
     let error = grow(&budget, 129).await.unwrap_err().to_string();
     assert!(error.contains("128 MiB") && error.contains("Select fewer services"), "{error}");
     assert_eq!(budget.reserved_bytes(), 0);
@@ -90,7 +90,7 @@ async fn small_queries_do_not_measure_the_process() {
 
 #[tokio::test(start_paused = true)]
 async fn a_query_within_a_query_is_a_part_of_it() {
-    let budget = budget(MemoryPressure::unlimited());
+    let budget = budget(MemoryPressure::disabled());
     let outer = || async {
         let _held = MemoryReservation::reserve(100 * MIB).await;
         grow(&budget, 30).await

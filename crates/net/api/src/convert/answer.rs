@@ -7,7 +7,7 @@ use flamelake_model::query::{
     ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
     UnmergedTimeSeriesPoint,
 };
-use flamelake_model::top_k::{HeaviestNodesRequest, PrunedTreeSet};
+use flamelake_model::top_k::{CallTreeResponse, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -111,10 +111,10 @@ impl From<PartialResult> for v1::PartialResult {
                 kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
             }
             PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
-            PartialResult::TreeSet(tree_set) => match tree_set.prune_to_requested_nodes() {
-                PrunedTreeSet::Top(top) => kind::Result::Treetop((&top).into()),
-                PrunedTreeSet::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
-                PrunedTreeSet::Whole(tree) => kind::Result::Tree(tree.encode().into()),
+            PartialResult::TreeSet(tree_set) => match tree_set.into_response() {
+                CallTreeResponse::Top(top) => kind::Result::Treetop((&top).into()),
+                CallTreeResponse::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
+                CallTreeResponse::Whole(tree) => kind::Result::Tree(tree.encode().into()),
             },
             PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
             PartialResult::FunctionSums(sums) => kind::Result::FunctionSums((&sums).into()),

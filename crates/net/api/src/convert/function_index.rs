@@ -23,7 +23,7 @@ impl From<FunctionSearchResult> for partial_result::Functions {
             last_ns: place.last.0,
         };
         let entries = index
-            .functions()
+            .occurrences_by_function()
             .iter()
             .map(|(name, places)| v1::FunctionEntry { name: name.clone(), places: places.iter().map(place).collect() });
         let limit = u32::try_from(index.limit()).unwrap_or(u32::MAX);

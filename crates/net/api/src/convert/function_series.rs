@@ -3,8 +3,8 @@
 //! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
-    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery,
+    FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::{StatusError, TimestampMs};
@@ -79,7 +79,7 @@ impl TryFrom<partial_result::FunctionSums> for SelfAndTotalByFunction {
             (name, rest) = rest.split_at_checked(length as usize).ok_or_else(malformed_columns)?;
             rows.push((name, [own, total]));
         }
-        Self::new(rows.into_iter())
+        Self::try_from_sorted(rows.into_iter())
     }
 }
 
@@ -104,7 +104,7 @@ impl TryFrom<v1::FunctionPoints> for FunctionTimeSeries {
             return Err(malformed_columns());
         }
         let values = columns.self_values.into_iter().zip(columns.totals);
-        let point = |(timestamp, (self_value, total))| FunctionPoint { timestamp, self_value, total };
+        let point = |(timestamp, (self_value, total))| FunctionSeriesPoint { timestamp, self_value, total };
         Ok(Self {
             group: group(columns.group),
             function: columns.function,

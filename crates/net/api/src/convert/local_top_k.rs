@@ -1,26 +1,26 @@
-//! Converts `CallTreeOfHeaviestNodes` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. The first
+//! Converts `PrunedCallTree` and `HeaviestNodesRequest` to and from the protobuf messages of `flamelake.query.v1`. The first
 //! holds the costliest call tree nodes that one ingester or store-gateway has found. The second is the querier's request for such nodes.
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTreeOfHeaviestNodes, HeaviestNodesRequest, HeavyCallTreeNode};
-use flamelake_model::{StatusError, common_divisor};
+use flamelake_model::top_k::{HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
+use flamelake_model::{StatusError, greatest_common_divisor};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 
-impl From<&CallTreeOfHeaviestNodes> for v1::Treetop {
-    fn from(top: &CallTreeOfHeaviestNodes) -> Self {
+impl From<&PrunedCallTree> for v1::Treetop {
+    fn from(top: &PrunedCallTree) -> Self {
         let nodes = top.nodes();
-        let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
+        let unit = greatest_common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
         // Builds one column of the message, with one cost per node. To save space, the column is left empty if all its entries would be 0.
         // For example, the column `rests` holds the cost of each node's omitted children, so it is empty for a complete tree.
-        let column = |number: fn(&HeavyCallTreeNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
+        let column = |number: fn(&PrunedCallTreeNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),
         };
         Self {
-            names: top.names().to_vec(),
+            names: top.function_names().to_vec(),
             parent_distances: nodes.iter().zip(0_u32..).map(|(node, at)| at.saturating_sub(node.parent)).collect(),
             name_indexes: nodes.iter().map(|node| node.name).collect(),
             values: column(|node| node.value),
@@ -31,21 +31,21 @@ impl From<&CallTreeOfHeaviestNodes> for v1::Treetop {
     }
 }
 
-impl TryFrom<v1::Treetop> for CallTreeOfHeaviestNodes {
+impl TryFrom<v1::Treetop> for PrunedCallTree {
     type Error = StatusError;
 
     fn try_from(top: v1::Treetop) -> Result<Self, StatusError> {
         let number =
             |column: &[i64], at: usize| if column.is_empty() { Some(0) } else { column.get(at)?.checked_mul(top.unit) };
         let node = |at: usize| {
-            Some(HeavyCallTreeNode {
+            Some(PrunedCallTreeNode {
                 parent: u32::try_from(at).ok()?.checked_sub(*top.parent_distances.get(at)?)?,
                 name: *top.name_indexes.get(at)?,
                 value: number(&top.values, at)?,
                 rest: number(&top.rests, at)?,
             })
         };
-        // If a column is malformed, `nodes` stays empty, and `CallTreeOfHeaviestNodes::new` then returns the error.
+        // If a column is malformed, `nodes` stays empty, and `PrunedCallTree::new` then returns the error.
         let nodes = (0..top.parent_distances.len()).map(node).collect::<Option<Vec<_>>>().unwrap_or_default();
         Self::new(top.names, nodes, top.bound)
     }
@@ -61,7 +61,7 @@ impl TryFrom<kind::Demand> for HeaviestNodesRequest {
     type Error = StatusError;
 
     fn try_from(demand: kind::Demand) -> Result<Self, StatusError> {
-        let listed = demand.listed.map(CallTreeOfHeaviestNodes::try_from).transpose()?.map(Arc::new);
+        let listed = demand.listed.map(PrunedCallTree::try_from).transpose()?.map(Arc::new);
         Ok(Self {
             heaviest: usize::try_from(demand.heaviest).unwrap_or(usize::MAX),
             floor: demand.floor,
@@ -78,12 +78,12 @@ mod tests {
     #[test]
     fn a_column_of_zeros_is_left_out_and_a_short_one_is_refused() {
         for (value, rest) in [(0, 0), (6, 0), (0, 9), (6, 9)] {
-            let nodes = vec![HeavyCallTreeNode::default(), HeavyCallTreeNode { parent: 0, name: 0, value, rest }];
-            let top = CallTreeOfHeaviestNodes::new(vec!["a".to_owned()], nodes, 0).unwrap();
+            let nodes = vec![PrunedCallTreeNode::default(), PrunedCallTreeNode { parent: 0, name: 0, value, rest }];
+            let top = PrunedCallTree::new(vec!["a".to_owned()], nodes, 0).unwrap();
             let sent = v1::Treetop::from(&top);
             assert_eq!((sent.values.is_empty(), sent.rests.is_empty()), (value == 0, rest == 0));
-            assert!(CallTreeOfHeaviestNodes::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
-            assert_eq!(CallTreeOfHeaviestNodes::try_from(sent), Ok(top));
+            assert!(PrunedCallTree::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
+            assert_eq!(PrunedCallTree::try_from(sent), Ok(top));
         }
     }
 }

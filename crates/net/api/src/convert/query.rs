@@ -22,7 +22,7 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 use crate::flamelake::query::v1::partial_query::Kind;
 use crate::flamelake::{ingester, storegateway};
-use crate::roles::{FlushedLogPosition, IngesterQuery, StoreGatewayQuery};
+use crate::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 
 impl From<&PartialQuery> for v1::PartialQuery {
     fn from(query: &PartialQuery) -> Self {
@@ -126,7 +126,7 @@ fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError
         stacks.granularity = FrameGranularity::Position;
     }
     for v1::Label { name, value } in filtered.corrections {
-        stacks.corrections.insert(name, StackFilter::from_own_or_library_rules(&value)?);
+        stacks.corrections.insert(name, StackFilter::parse_code_origin_overrides(&value)?);
     }
     let mut query = PartialQuery::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
     query.sample_filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
@@ -157,8 +157,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                     keep_locations: pgo.keep_locations,
                     aggregate_callees: pgo.aggregate_callees,
                 });
-                let shown =
-                    shown.map(flamelake_model::top_k::CallTreeOfHeaviestNodes::try_from).transpose()?.map(Into::into);
+                let shown = shown.map(flamelake_model::top_k::PrunedCallTree::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
             Kind::TimeSeries(series) => {
@@ -310,7 +309,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
 
 impl From<&IngesterQuery> for ingester::v1::QueryRequest {
     fn from(request: &IngesterQuery) -> Self {
-        let mark = |mark: &FlushedLogPosition| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
+        let mark = |mark: &WalFlushWatermark| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
         Self {
             tenant: request.tenant.to_string(),
             catalog_version: request.catalog_version,
@@ -324,7 +323,7 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
     type Error = StatusError;
 
     fn try_from(request: ingester::v1::QueryRequest) -> Result<Self, StatusError> {
-        let mark = |mark: ingester::v1::Watermark| FlushedLogPosition { log: mark.log, through: mark.through };
+        let mark = |mark: ingester::v1::Watermark| WalFlushWatermark { log: mark.log, through: mark.through };
         Ok(Self {
             tenant: parse_tenant_id(&request.tenant)?,
             catalog_version: request.catalog_version,

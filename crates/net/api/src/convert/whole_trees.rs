@@ -6,26 +6,26 @@
 use std::sync::Arc;
 
 use flamelake_model::top_k::{
-    CallTreeSet, CallTrie, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees, HeaviestNodesRequest,
-    PartialCallTree, TrieId,
+    CallTreeSet, CallTrie, CallTrieHash, CallTriesKnownToQuerier, FullTreeTransferOptions, HeaviestNodesRequest,
+    PartialCallTree,
 };
-use flamelake_model::{FastDivisorForMultiples, StatusError, common_divisor};
+use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
 use super::bytes16;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::trie_values::Trie;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&ConditionsForSendingUnprunedTrees> for partial_query::WholeTrees {
-    fn from(whole: &ConditionsForSendingUnprunedTrees) -> Self {
+impl From<&FullTreeTransferOptions> for partial_query::WholeTrees {
+    fn from(whole: &FullTreeTransferOptions) -> Self {
         Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.ids().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for ConditionsForSendingUnprunedTrees {
+impl From<partial_query::WholeTrees> for FullTreeTransferOptions {
     fn from(whole: partial_query::WholeTrees) -> Self {
         let known = CallTriesKnownToQuerier::from_ids_without_tries(
-            whole.known_tries.as_chunks().0.iter().copied().map(TrieId),
+            whole.known_tries.as_chunks().0.iter().copied().map(CallTrieHash),
         );
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
@@ -44,15 +44,15 @@ fn encode_tree(tree: &PartialCallTree, known: &CallTriesKnownToQuerier) -> v1::T
     };
     // Make the numbers small, because small varints are shorter. Values are divided by their common divisor, and each node ID is sent as
     // the difference from the previous ID.
-    let unit = FastDivisorForMultiples::new(common_divisor(tree.self_values()));
-    let values = Vec::from_iter(tree.self_values().map(|value| unit.divide(value)));
+    let unit = FastDivisorForMultiples::new(greatest_common_divisor(tree.self_values()));
+    let values = Vec::from_iter(tree.self_values().map(|value| unit.divide_exact(value)));
     let mut node_distances = Vec::with_capacity(values.len());
     let mut previous = 0;
     tree.nodes_with_values().for_each(|node| {
         node_distances.push(node - previous);
         previous = node;
     });
-    v1::TrieValues { trie: Some(trie), node_distances, values, unit: unit.get() }
+    v1::TrieValues { trie: Some(trie), node_distances, values, unit: unit.value() }
 }
 
 /// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
@@ -73,7 +73,7 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Re
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
     let trie = match sent.trie.ok_or_else(malformed)? {
-        Trie::Known(id) => Arc::clone(known.get(TrieId(bytes16(&id)?)).ok_or_else(malformed)?),
+        Trie::Known(id) => Arc::clone(known.get(CallTrieHash(bytes16(&id)?)).ok_or_else(malformed)?),
         Trie::Encoded(bytes) => {
             Arc::new(CallTrie::decode(&bytes).map_err(|error| StatusError::internal(error.to_string()))?)
         }

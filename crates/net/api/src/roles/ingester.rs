@@ -11,7 +11,7 @@ use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 
-use super::member::ClusterMemberHandle;
+use super::member::NamedMemberClient;
 
 /// Asks an ingester to store profiles of one tenant durably. Each profile is sent in the server's internal encoding, called a profile
 /// frame, which is unrelated to stack frames.
@@ -47,7 +47,7 @@ impl AppendRequest {
 /// Says how far one write-ahead log has been written into committed blocks, for one tenant. All of the tenant's rows up to and including
 /// the sequence number `through` are in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct FlushedLogPosition {
+pub struct WalFlushWatermark {
     /// The ID of the write-ahead log, in the form `<ingester>/<epoch>`.
     pub log: String,
     /// The sequence number of the last log segment whose rows are in blocks. A segment is a group of pushes that were written to the log
@@ -66,7 +66,7 @@ pub struct IngesterQuery {
     pub catalog_version: u64,
     /// For each write-ahead log, the last position whose rows are stored in blocks, according to version `catalog_version` of the catalog.
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
-    pub watermarks: Vec<FlushedLogPosition>,
+    pub watermarks: Vec<WalFlushWatermark>,
     /// What to compute from the rows.
     pub query: PartialQuery,
 }
@@ -114,7 +114,7 @@ impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for
 
 /// The ingesters that accept pushes, according to the ring at this moment.
 #[async_trait]
-pub trait IngestersForPushes: Send + Sync {
+pub trait PushRouter: Send + Sync {
     /// Returns up to `count` ingesters to which a service's profiles can be sent, or an empty list if no ingester accepts pushes.
     /// `tenant_shards` is the number of ingesters over which the tenant is spread. The order of preference is:
     ///
@@ -127,7 +127,7 @@ pub trait IngestersForPushes: Send + Sync {
         service_name: &str,
         tenant_shards: usize,
         count: usize,
-    ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>>;
+    ) -> Vec<NamedMemberClient<dyn IngesterAppendApi>>;
     /// Returns the number of ingesters over which to spread the profiles of `service`, or of the whole tenant if `service` is `None`.
     /// `needed` is the number that this distributor proposes, based on the pushes that it receives. The result is the same on all
     /// distributors for profiles with the timestamp `time_ns`.
@@ -146,7 +146,7 @@ pub struct IngesterMembershipSnapshot {
     pub epoch: u64,
     /// The ingesters of the set. A complete query result requires a response from each of them. An ingester can be skipped only if it is
     /// listed in `marking` and the tenant's catalog shows that it holds no rows of the tenant.
-    pub members: Vec<ClusterMemberHandle<dyn IngesterQueryApi>>,
+    pub members: Vec<NamedMemberClient<dyn IngesterQueryApi>>,
     /// The names of the ingesters that a query may be able to skip. While such an ingester holds rows of a tenant, it keeps an entry,
     /// called an open mark, in the tenant's catalog. If the catalog has no such entry, the query need not ask that ingester.
     pub marking: BTreeSet<String>,
@@ -154,7 +154,7 @@ pub struct IngesterMembershipSnapshot {
 
 /// The ingesters that a query must read from, according to the ring at this moment.
 #[async_trait]
-pub trait IngestersForQueries: Send + Sync {
+pub trait QueryIngesterLocator: Send + Sync {
     /// Returns the current set of ingesters.
     fn all(&self) -> IngesterMembershipSnapshot;
     /// Waits until this process's copy of the cluster's member list has reached the version `epoch`, which another process has reported.
@@ -166,7 +166,7 @@ pub trait IngestersForQueries: Send + Sync {
     }
     /// Returns the ingesters that can answer queries in place of an unresponsive ingester, in order of preference. Empty if no other
     /// ingester can read the write-ahead log of the unresponsive one.
-    fn stand_ins(&self, _missing: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, _missing: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
         Vec::new()
     }
     /// Checks whether an ingester is reachable, however busy it is. Returns within about a second.
@@ -190,15 +190,15 @@ pub trait IngesterDiscoveryForDeletes: Send + Sync {
         Ok(())
     }
     /// Every ingester that may hold rows outside of blocks, whether it is alive or not.
-    fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>>;
+    fn all_ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterAdminApi>>;
 }
 
 /// The only ingester of a server that runs without a ring.
 #[derive(Debug)]
-pub struct SoleIngester<T: ?Sized>(pub ClusterMemberHandle<T>);
+pub struct StandaloneIngester<T: ?Sized>(pub NamedMemberClient<T>);
 
 #[async_trait]
-impl IngestersForQueries for SoleIngester<dyn IngesterQueryApi> {
+impl QueryIngesterLocator for StandaloneIngester<dyn IngesterQueryApi> {
     fn all(&self) -> IngesterMembershipSnapshot {
         IngesterMembershipSnapshot { epoch: 0, members: vec![self.0.clone()], marking: BTreeSet::new() }
     }
@@ -208,8 +208,8 @@ impl IngestersForQueries for SoleIngester<dyn IngesterQueryApi> {
     }
 }
 
-impl IngesterDiscoveryForDeletes for SoleIngester<dyn IngesterAdminApi> {
-    fn all_ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterAdminApi>> {
+impl IngesterDiscoveryForDeletes for StandaloneIngester<dyn IngesterAdminApi> {
+    fn all_ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterAdminApi>> {
         vec![self.0.clone()]
     }
 }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 /// The subject of a broadcast request, which determines the members that receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum BroadcastTopic {
+pub enum ClusterBroadcastTopic {
     /// Requests about the tenants and tokens that the admin API manages, and about usage counters. Sent to all processes.
     Admin = 1,
     /// Requests for statistics about pushes: which were refused, their costs, and the cardinality of their labels. Sent to distributors.
@@ -37,15 +37,18 @@ pub trait BroadcastHandler: Send + Sync {
 #[async_trait]
 pub trait Broadcaster: Send + Sync {
     /// Sends a JSON request and returns each member's name and response. A member that runs an older release fails with `unimplemented`.
-    async fn ask_in_json(&self, topic: BroadcastTopic, request: Vec<u8>)
-    -> Vec<(String, Result<Vec<u8>, StatusError>)>;
+    async fn ask_in_json(
+        &self,
+        topic: ClusterBroadcastTopic,
+        request: Vec<u8>,
+    ) -> Vec<(String, Result<Vec<u8>, StatusError>)>;
 }
 
 impl dyn Broadcaster {
     /// Like [`Broadcaster::ask_in_json`], but serialises the request and deserialises the responses.
     pub async fn broadcast<A: DeserializeOwned>(
         &self,
-        topic: BroadcastTopic,
+        topic: ClusterBroadcastTopic,
         request: &impl Serialize,
     ) -> Vec<MemberResponse<A>> {
         let answers = self.ask_in_json(topic, encode_cluster_message_as_json(request)).await;

@@ -26,7 +26,7 @@ pub trait StacktraceMerger: Send + Sync {
 
 /// A query for the sum or the average of all profile values in one time window.
 #[derive(Clone, Debug)]
-pub struct TimeWindowTotalsQuery {
+pub struct ProfileTotalsQuery {
     /// The tenant whose profiles are read.
     pub tenant: TenantId,
     /// The type of the profiles whose values are added up.
@@ -57,7 +57,7 @@ pub struct LabelGroupTotal {
 
 /// A query that checks whether a tenant has no profiles at all in a time range.
 #[derive(Clone, Debug)]
-pub struct TimeRangeEmptinessQuery {
+pub struct ProfileAbsenceQuery {
     /// The tenant to check.
     pub tenant: TenantId,
     /// Start in Unix milliseconds, exclusive.
@@ -69,17 +69,17 @@ pub struct TimeRangeEmptinessQuery {
     pub is_confirmed: bool,
 }
 
-/// Answers [`TimeWindowTotalsQuery`].
+/// Answers [`ProfileTotalsQuery`].
 #[async_trait]
-pub trait TimeWindowTotalsReader: Send + Sync {
+pub trait ProfileTotalsReader: Send + Sync {
     /// Returns one entry for each group that has profiles in the window.
     async fn window_totals(
         &self,
-        query: TimeWindowTotalsQuery,
+        query: ProfileTotalsQuery,
     ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError>;
 
     /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
-    async fn is_silent(&self, _query: TimeRangeEmptinessQuery) -> bool {
+    async fn is_silent(&self, _query: ProfileAbsenceQuery) -> bool {
         false
     }
 }
@@ -96,7 +96,7 @@ pub enum QueryPriority {
 /// Runs queries for the server components that analyse profiles themselves, such as the search for regressions. The results are exact. The
 /// caller must keep time ranges within the retention period.
 #[async_trait]
-pub trait ProfileQueryRunner: TimeWindowTotalsReader {
+pub trait ProfileQueryRunner: ProfileTotalsReader {
     /// Returns the merged result of a query. It fails if any data could not be read.
     async fn read(
         &self,

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
-use flamelake_api::roles::{FlushedLogPosition, IngesterQuery};
+use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
 use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{
     ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, PushSummariesQuery, SampleSumsOfLabelGroup,
 };
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
-    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery,
+    FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
@@ -24,8 +24,8 @@ use flamelake_model::query::{
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::{
-    CallTreeOfHeaviestNodes, CallTreeSet, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees,
-    HeaviestNodesRequest, HeavyCallTreeNode, PartialCallTree, TrieId,
+    CallTreeSet, CallTrieHash, CallTriesKnownToQuerier, FullTreeTransferOptions, HeaviestNodesRequest, PartialCallTree,
+    PrunedCallTree, PrunedCallTreeNode,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -85,16 +85,16 @@ fn functions(functions: FunctionSelector) -> PartialQuery {
     })
 }
 
-fn local_top_k() -> CallTreeOfHeaviestNodes {
-    let node = |parent, name, value, rest| HeavyCallTreeNode { parent, name, value, rest };
+fn local_top_k() -> PrunedCallTree {
+    let node = |parent, name, value, rest| PrunedCallTreeNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    CallTreeOfHeaviestNodes::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    PrunedCallTree::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> ConditionsForSendingUnprunedTrees {
-    ConditionsForSendingUnprunedTrees {
+fn whole_trees() -> FullTreeTransferOptions {
+    FullTreeTransferOptions {
         bytes_max: 1 << 20,
-        known: CallTriesKnownToQuerier::from_ids_without_tries([TrieId([1; 16]), TrieId([2; 16])]).into(),
+        known: CallTriesKnownToQuerier::from_ids_without_tries([CallTrieHash([1; 16]), CallTrieHash([2; 16])]).into(),
     }
 }
 
@@ -179,7 +179,7 @@ fn queries_survive() {
         let request = IngesterQuery {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
-            watermarks: vec![FlushedLogPosition { log: "one/X".to_owned(), through: 3 }],
+            watermarks: vec![WalFlushWatermark { log: "one/X".to_owned(), through: 3 }],
             query,
         };
         let bytes = ingester::v1::QueryRequest::from(&request).encode_to_vec();
@@ -216,7 +216,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
         PartialResult::FunctionSums(
-            SelfAndTotalByFunction::new([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap(),
+            SelfAndTotalByFunction::try_from_sorted([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap(),
         ),
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
@@ -241,10 +241,11 @@ fn function_index() -> FunctionSearchResult {
 }
 
 fn function_series() -> FunctionSeriesResult {
-    let point = |(at, self_value, total)| FunctionPoint { timestamp: TimestampMs(at), self_value, total };
+    let point = |(at, self_value, total)| FunctionSeriesPoint { timestamp: TimestampMs(at), self_value, total };
     let group = vec![None, Some("p".to_owned())];
     let points = [(i64::MIN, 1, i64::MIN), (-1, 0, 3), (i64::MAX, 2, 2)].map(point).to_vec();
-    let total = |point: &FunctionPoint| TotalOfAllFunctionsAtTime { timestamp: point.timestamp, value: point.total };
+    let total =
+        |point: &FunctionSeriesPoint| TotalOfAllFunctionsAtTime { timestamp: point.timestamp, value: point.total };
     FunctionSeriesResult {
         totals: vec![AllFunctionsTotalSeries { group: group.clone(), points: points.iter().map(total).collect() }],
         functions: vec![FunctionTimeSeries { group, function: "main".to_owned(), points }],
@@ -336,7 +337,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let source = PartialCallTree::from(&tree);
     let asking = |known: CallTriesKnownToQuerier| {
         let demand = HeaviestNodesRequest {
-            whole: Some(ConditionsForSendingUnprunedTrees { known: known.into(), ..whole_trees() }),
+            whole: Some(FullTreeTransferOptions { known: known.into(), ..whole_trees() }),
             ..HeaviestNodesRequest::for_first_round(50)
         };
         PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
@@ -373,7 +374,7 @@ fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
             other => panic!("{other:?}"),
         }
         let read = PartialQuery::try_from(sent).unwrap();
-        assert_eq!(read.time_range_of_profiles_to_read(), asked.time_range_of_profiles_to_read());
+        assert_eq!(read.scan_time_range(), asked.scan_time_range());
         read
     };
     let PartialQuery::FunctionSeries(series) = as_before(function_sums()) else { panic!("not function series") };

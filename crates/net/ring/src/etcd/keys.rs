@@ -102,13 +102,13 @@ pub(super) fn json(value: &impl Serialize) -> Vec<u8> {
 mod tests {
     use super::*;
     use crate::fixtures::member;
-    use crate::member::{ClusterRole, LivenessRecord};
+    use crate::member::{ClusterRole, MemberLeaseRecord};
 
     #[test]
     fn keys_and_values_read_back() {
         let keys = Keys::new("flame");
         let one = member("a.b-0", &[ClusterRole::Ingester]);
-        let alive = LivenessRecord { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
+        let alive = MemberLeaseRecord { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
         let read = |key: String, value: &[u8]| keys.read(key.as_bytes(), Some((value, 9)));
         assert_eq!(keys.member(&one.id), "flame/v1/members/a.b-0");
         let stored = Some(ValueWithRevision { value: Arc::new(one.clone()), revision: 9 });

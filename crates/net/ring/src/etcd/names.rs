@@ -17,12 +17,12 @@ const LISTED_MAX: i64 = 10_000;
 
 /// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
-pub struct EtcdFirstWriterWinsRegistry {
+pub struct EtcdNameClaims {
     store: EtcdMemberStore,
     root: String,
 }
 
-impl EtcdFirstWriterWinsRegistry {
+impl EtcdNameClaims {
     /// Creates a registry in the etcd that the ring uses, without connecting yet. If the configuration is invalid, the error states which
     /// key is wrong.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {
@@ -34,7 +34,7 @@ impl EtcdFirstWriterWinsRegistry {
     /// Claims `name` for `claimant`, unless the name is already claimed. Returns the claimant that won. After an error, the claim may or
     /// may not have been stored.
     #[boxed]
-    pub async fn claim_name_and_return_winner(&self, name: &str, claimant: &str) -> Result<String, MemberStoreError> {
+    pub async fn claim_or_get_owner(&self, name: &str, claimant: &str) -> Result<String, MemberStoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
             .when([Compare::create_revision(key.clone(), CompareOp::Equal, 0)])

@@ -306,7 +306,10 @@ async fn one_that_came_back_is_not_removed() {
     first.pause_for_restart().await.unwrap();
     let dead = cluster.until(|snapshot| snapshot.members().len() == 1).await.members()[0].member.clone();
     let _again = cluster.ring.join(instance("a", Some("bucket")), MemberLifecycleState::Active).await.unwrap();
-    assert_eq!(cluster.ring.handle().try_remove_after_log_recovery(&dead).await.unwrap(), MemberRemovalOutcome::Skipped);
+    assert_eq!(
+        cluster.ring.handle().try_remove_after_log_recovery(&dead).await.unwrap(),
+        MemberRemovalOutcome::Skipped
+    );
 }
 
 #[tokio::test]
@@ -372,21 +375,21 @@ async fn a_snapshot_is_complete_only_while_the_lease_is_alive() {
     let clock = FakeClock::default();
     let ring = ring_over(&store, clock.to_shared_clock()).await;
     let handle = ring.handle();
-    assert!(handle.snapshot_if_no_member_is_missing().is_none(), "nobody waits for a process that has not joined");
+    assert!(handle.up_to_date_snapshot().is_none(), "nobody waits for a process that has not joined");
     let _membership = ring.join(instance("a", None), MemberLifecycleState::Active).await.unwrap();
     handle.wait_for_snapshot(|snapshot| healthy(snapshot) == 1).await;
-    assert!(handle.snapshot_if_no_member_is_missing().is_some());
+    assert!(handle.up_to_date_snapshot().is_some());
     store.simulate_outage(true);
     clock.advance(config().lease_ttl);
-    assert!(handle.snapshot_if_no_member_is_missing().is_none());
+    assert!(handle.up_to_date_snapshot().is_none());
     store.simulate_outage(false);
     for _ in 0..10 {
         clock.advance(config().lease_ttl / 4);
         // With paused time, this returns once all other tasks are idle.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    assert!(handle.snapshot_if_no_member_is_missing().is_some());
+    assert!(handle.up_to_date_snapshot().is_some());
     // After a machine was suspended, only its wall clock shows the elapsed time.
     clock.jump_to_unix_nanos(clock.to_shared_clock().unix_nanos() + 60_000_000_000);
-    assert!(handle.snapshot_if_no_member_is_missing().is_none());
+    assert!(handle.up_to_date_snapshot().is_none());
 }

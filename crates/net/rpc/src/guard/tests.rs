@@ -65,7 +65,7 @@ async fn without_tokens(
 
 #[tokio::test]
 async fn without_tokens_only_this_machine_operates() {
-    let guard = |operators| AccessGuard::without_tokens(operators, access, &Registry::new());
+    let guard = |operators| AccessGuard::without_authentication(operators, access, &Registry::new());
     let local = guard(OperatorAccessPolicy::Local);
     let open = guard(OperatorAccessPolicy::Everybody);
     let here = "127.0.0.1:5";

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::tls::ListenerTlsAcceptor;
 use flamelake_rpc::{
-    HttpError, MethodIdempotence, PortRoutes, RequestContext, ResponseWithHeaders, RpcRouter, Server, ServerConfig,
+    HttpError, MethodIdempotence, RequestContext, ResponseWithHeaders, RouterBuilder, RpcRouter, Server, ServerConfig,
     ServerMetrics, ServiceHealth, TenancyMode,
 };
 use flamelake_runtime::clock::SystemClock;
@@ -52,7 +52,7 @@ pub(crate) const SMALL_BYTES_MAX: usize = 10_000;
 fn echo_service() -> RpcRouter {
     let echo = |_: RequestContext, request: Echo| ready(Ok::<_, StatusError>(request));
     RpcRouter::new()
-        .declare_known_methods([(NOT_BUILT, true), (ECHO, true)])
+        .with_unimplemented_fallbacks([(NOT_BUILT, true), (ECHO, true)])
         .with_unary_method(ECHO, MethodIdempotence::Yes, echo)
         .with_body_size_limit(ECHO, 64 << 20)
         .with_unary_method(WRITE, MethodIdempotence::No, echo)
@@ -134,7 +134,7 @@ impl TestServer {
         let registry = Registry::new();
         let metrics = ServerMetrics::register(&registry, SystemClock::shared());
         let health = ServiceHealth::new();
-        let app = PortRoutes::new()
+        let app = RouterBuilder::new()
             .with_rpc_methods(echo_service())
             .with_http_routes(plain_routes())
             .with_health_service(&health);

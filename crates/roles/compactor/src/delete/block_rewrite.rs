@@ -10,7 +10,7 @@ use flamelake_object_storage::Bucket;
 use futures::future::BoxFuture;
 
 use super::objects::{DeleteFolder, RemovedRows};
-use crate::error::{DeleteError, MergeError};
+use crate::error::{MergeError, ProfileDeletionError};
 use crate::merge::{KeptRows, MergeCounts, MergeJob, MergeOutput, ProfileIdsBySeries, merge};
 use crate::plan::{BlocksToMerge, MergeTask};
 
@@ -38,7 +38,7 @@ impl<'a> BlockRewrite<'a> {
         self,
         delete_id: Ulid,
         predicate: &'a DeletePredicate,
-    ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, DeleteError>> {
+    ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, ProfileDeletionError>> {
         Box::pin(async move {
             let folder = DeleteFolder::new(self.bucket, self.tenant, delete_id);
             let (rest, removed) = self.remove_matches(&folder, predicate).await?;
@@ -61,7 +61,7 @@ impl<'a> BlockRewrite<'a> {
         &self,
         folder: &DeleteFolder,
         predicate: &DeletePredicate,
-    ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), DeleteError> {
+    ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), ProfileDeletionError> {
         let (rest, counts) = self.write(KeptRows::Undeleted(predicate)).await?;
         if rest.is_none() {
             folder.put_emptied(&BlockEmptiedByDelete::new(self.source, self.result)).await?;

@@ -6,7 +6,7 @@ use futures::future::join_all;
 
 use super::objects::DeleteFolder;
 use crate::Compactor;
-use crate::error::DeleteError;
+use crate::error::ProfileDeletionError;
 
 impl Compactor {
     /// Returns the delete's fence (the log positions up to which it applies). If the fence is not stored yet, makes every ingester flush
@@ -15,16 +15,16 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         folder: &DeleteFolder,
-    ) -> Result<LogPositionsAtDeleteStart, DeleteError> {
+    ) -> Result<LogPositionsAtDeleteStart, ProfileDeletionError> {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }
         // Make sure that the list of ingesters is current. The rows of an ingester that has just joined would otherwise escape the delete.
-        self.deps.ingesters.confirm().await.map_err(|(name, error)| DeleteError::Ingester { name, error })?;
+        self.deps.ingesters.confirm().await.map_err(|(name, error)| ProfileDeletionError::Ingester { name, error })?;
         let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         for (member, flushed) in members.iter().zip(flushed) {
-            flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
+            flushed.map_err(|error| ProfileDeletionError::Ingester { name: member.name.clone(), error })?;
         }
         // First add any stored blocks that the catalog lacks. The delete request applies to the log positions that the catalog records now,
         // so it would otherwise miss the rows of those blocks.

@@ -16,7 +16,7 @@ use http::{HeaderMap, StatusCode};
 
 use super::request::DeleteRequest;
 use crate::Compactor;
-use crate::error::DeleteError;
+use crate::error::ProfileDeletionError;
 
 /// Maximum size of a request body.
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -99,6 +99,6 @@ pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
         .refuse_sample_ids()
 }
 
-fn to_client_error(error: DeleteError) -> StatusError {
+fn to_client_error(error: ProfileDeletionError) -> StatusError {
     StatusError::from_error_with_code(&error)
 }

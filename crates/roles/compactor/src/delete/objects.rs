@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
-    self, BlockEmptiedByDelete, DELETE_FORMAT_VERSION, DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord,
+    self, BlockEmptiedByDelete, DELETE_UNDO_RECORD_FILE_NAME, DELETION_RECORD_FORMAT_VERSION, DeleteUndoRecord,
     EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
     decode_delete_record,
 };
@@ -17,7 +17,7 @@ use flamelake_wire::deletes::{DataRemainingAfterDeletion, DeleteRequestState, De
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::error::DeleteError;
+use crate::error::ProfileDeletionError;
 
 /// An object that has a fixed name in the delete's folder.
 pub(super) trait DeleteObject: Serialize + DeserializeOwned {
@@ -77,7 +77,7 @@ impl Rewritten {
         waiting: BTreeSet<Ulid>,
         remaining: Option<DataRemainingAfterDeletion>,
     ) -> Self {
-        Self { format: DELETE_FORMAT_VERSION, at_ms, version, waiting, knows_remaining: true, remaining }
+        Self { format: DELETION_RECORD_FORMAT_VERSION, at_ms, version, waiting, knows_remaining: true, remaining }
     }
 
     pub(super) fn to_receipt(
@@ -88,7 +88,7 @@ impl Rewritten {
     ) -> DeletionReceipt {
         let sum = |of: fn(&RemovedRows) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
         DeletionReceipt {
-            format: DELETE_FORMAT_VERSION,
+            format: DELETION_RECORD_FORMAT_VERSION,
             id: request.id,
             requested_at_ms: request.at_ms,
             rewritten_at_ms: self.at_ms,
@@ -119,7 +119,7 @@ impl Rewritten {
 impl RemovedRows {
     pub(super) fn new(block: &BlockMeta, profiles: u64, samples: u64, bytes: u64) -> Self {
         Self {
-            format: DELETE_FORMAT_VERSION,
+            format: DELETION_RECORD_FORMAT_VERSION,
             block: block.ulid,
             sources: block.sources.clone(),
             profiles,
@@ -147,10 +147,10 @@ impl DeleteFolder {
     pub(super) async fn list(
         bucket: &Bucket,
         tenant: &TenantId,
-    ) -> Result<BTreeMap<Ulid, BTreeSet<String>>, DeleteError> {
+    ) -> Result<BTreeMap<Ulid, BTreeSet<String>>, ProfileDeletionError> {
         let prefix = delete_objects::delete_requests_folder(tenant);
         let entries = bucket.list(&prefix).await;
-        let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
+        let entries = entries.map_err(|source| ProfileDeletionError::Storage { key: prefix.clone(), source })?;
         let mut found: BTreeMap<Ulid, BTreeSet<String>> = BTreeMap::new();
         for entry in entries {
             let rest = entry.key.strip_prefix(&prefix).unwrap_or_default();
@@ -164,70 +164,74 @@ impl DeleteFolder {
         Ok(found)
     }
 
-    pub(super) async fn request(&self) -> Result<Option<StoredDeleteRequest>, DeleteError> {
+    pub(super) async fn request(&self) -> Result<Option<StoredDeleteRequest>, ProfileDeletionError> {
         self.get().await
     }
 
-    pub(super) async fn predicate(&self) -> Result<Option<(StoredDeleteRequest, DeletePredicate)>, DeleteError> {
+    pub(super) async fn predicate(
+        &self,
+    ) -> Result<Option<(StoredDeleteRequest, DeletePredicate)>, ProfileDeletionError> {
         let Some(request) = self.request().await? else { return Ok(None) };
         let predicate = request.predicate().map_err(|error| self.damaged(StoredDeleteRequest::NAME, &error.message))?;
         Ok(Some((request, predicate)))
     }
 
-    pub(super) async fn fence(&self) -> Result<Option<LogPositionsAtDeleteStart>, DeleteError> {
+    pub(super) async fn fence(&self) -> Result<Option<LogPositionsAtDeleteStart>, ProfileDeletionError> {
         self.get().await
     }
 
-    pub(super) async fn rewritten(&self) -> Result<Option<Rewritten>, DeleteError> {
+    pub(super) async fn rewritten(&self) -> Result<Option<Rewritten>, ProfileDeletionError> {
         self.get().await
     }
 
     /// Writes an object into the delete request's folder, unless it already exists. Another process may have written it first, so call
     /// [`Self::get`] to learn the content that counts.
-    pub(super) async fn put_new<T: DeleteObject>(&self, object: &T) -> Result<(), DeleteError> {
+    pub(super) async fn put_new<T: DeleteObject>(&self, object: &T) -> Result<(), ProfileDeletionError> {
         let key = format!("{}{}", self.prefix, T::NAME);
         let put = self.bucket.put_if_absent(&key, encode(object)).await;
-        put.map_err(|source| DeleteError::Storage { key, source })?;
+        put.map_err(|source| ProfileDeletionError::Storage { key, source })?;
         Ok(())
     }
 
     /// Writes an object unless it already exists, and returns the stored version.
-    pub(super) async fn put_or_get<T: DeleteObject>(&self, object: &T) -> Result<T, DeleteError> {
+    pub(super) async fn put_or_get<T: DeleteObject>(&self, object: &T) -> Result<T, ProfileDeletionError> {
         self.put_new(object).await?;
         self.get().await?.ok_or_else(|| self.damaged(T::NAME, "the object is missing"))
     }
 
-    async fn get<T: DeleteObject>(&self) -> Result<Option<T>, DeleteError> {
+    async fn get<T: DeleteObject>(&self) -> Result<Option<T>, ProfileDeletionError> {
         self.read(T::NAME).await
     }
 
-    async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, DeleteError> {
+    async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ProfileDeletionError> {
         let key = format!("{}{name}", self.prefix);
         match self.bucket.get(&key).await {
-            Ok(bytes) => decode_delete_record(&bytes).map(Some).map_err(|reason| DeleteError::Damaged { key, reason }),
+            Ok(bytes) => {
+                decode_delete_record(&bytes).map(Some).map_err(|reason| ProfileDeletionError::Damaged { key, reason })
+            }
             Err(StorageError::NotFound { .. }) => Ok(None),
-            Err(source) => Err(DeleteError::Storage { key, source }),
+            Err(source) => Err(ProfileDeletionError::Storage { key, source }),
         }
     }
 
-    pub(super) async fn put_removed(&self, removed: &RemovedRows) -> Result<(), DeleteError> {
+    pub(super) async fn put_removed(&self, removed: &RemovedRows) -> Result<(), ProfileDeletionError> {
         let key = format!("{}{REMOVED_BLOCK_RECORD_PREFIX}{}.json", self.prefix, removed.block);
         let put = self.bucket.put(&key, encode(removed)).await;
-        put.map_err(|source| DeleteError::Storage { key, source })
+        put.map_err(|source| ProfileDeletionError::Storage { key, source })
     }
 
-    pub(super) async fn put_emptied(&self, emptied: &BlockEmptiedByDelete) -> Result<(), DeleteError> {
+    pub(super) async fn put_emptied(&self, emptied: &BlockEmptiedByDelete) -> Result<(), ProfileDeletionError> {
         let key = format!("{}{EMPTIED_BLOCK_RECORD_PREFIX}{}.json", self.prefix, emptied.block);
         let put = self.bucket.put(&key, encode(emptied)).await;
-        put.map_err(|source| DeleteError::Storage { key, source })
+        put.map_err(|source| ProfileDeletionError::Storage { key, source })
     }
 
     /// Reads the records of the rows that the delete has removed, one for each rewritten block.
-    pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, DeleteError> {
+    pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, ProfileDeletionError> {
         let prefix = format!("{}{REMOVED_BLOCK_RECORD_PREFIX}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.
         let entries = self.bucket.list(&self.prefix).await;
-        let entries = entries.map_err(|source| DeleteError::Storage { key: prefix.clone(), source })?;
+        let entries = entries.map_err(|source| ProfileDeletionError::Storage { key: prefix.clone(), source })?;
         let mut all = Vec::new();
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
@@ -240,7 +244,7 @@ impl DeleteFolder {
         Ok(all)
     }
 
-    pub(super) async fn status(&self) -> Result<Option<DeleteRequestStatus>, DeleteError> {
+    pub(super) async fn status(&self) -> Result<Option<DeleteRequestStatus>, ProfileDeletionError> {
         let Some(request) = self.request().await? else { return Ok(None) };
         let fence = self.fence().await?;
         let rewritten = self.rewritten().await?;
@@ -271,8 +275,8 @@ impl DeleteFolder {
         }))
     }
 
-    pub(super) fn damaged(&self, name: &str, reason: &str) -> DeleteError {
-        DeleteError::Damaged { key: format!("{}{name}", self.prefix), reason: reason.to_owned() }
+    pub(super) fn damaged(&self, name: &str, reason: &str) -> ProfileDeletionError {
+        ProfileDeletionError::Damaged { key: format!("{}{name}", self.prefix), reason: reason.to_owned() }
     }
 }
 

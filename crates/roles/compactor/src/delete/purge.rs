@@ -10,7 +10,7 @@ use tracing::info;
 
 use super::objects::{DeleteFolder, Rewritten};
 use crate::Compactor;
-use crate::error::DeleteError;
+use crate::error::ProfileDeletionError;
 
 impl Compactor {
     /// Finishes a delete. Returns `true` once its final report (the receipt) is written, and `false` while old block files still await
@@ -22,7 +22,7 @@ impl Compactor {
         request: &StoredDeleteRequest,
         rewritten: &Rewritten,
         state: &CatalogState,
-    ) -> Result<bool, DeleteError> {
+    ) -> Result<bool, ProfileDeletionError> {
         let rewritten_ms = u64::try_from(rewritten.at_ms).unwrap_or(0);
         let non_live = self.non_live_blocks(tenant, state).await?;
         // The delete must wait for blocks that are stored but not in the catalog, if they may hold deleted rows. These are the blocks that
@@ -40,7 +40,7 @@ impl Compactor {
         let members = self.deps.ingesters.all_ingesters();
         let purged = join_all(members.iter().map(|member| member.api.purge_log())).await;
         for (member, purged) in members.iter().zip(purged) {
-            purged.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
+            purged.map_err(|error| ProfileDeletionError::Ingester { name: member.name.clone(), error })?;
         }
         let removed = folder.removed().await?;
         let reason = rewritten.remaining.as_ref().map(|remaining| remaining.reason.as_str());

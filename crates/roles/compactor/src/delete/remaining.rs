@@ -9,7 +9,7 @@ use flamelake_catalog::DeleteMatch;
 use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
 use flamelake_catalog::{CatalogState, DeletePredicate, ServiceNamesInSelector};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, TenantId, TimestampMs, TimestampNs, hourly, label_name};
 use flamelake_wire::deletes::{DataRemainingAfterDeletion, HourlySumsDeleteRequest};
@@ -51,16 +51,16 @@ impl Compactor {
         let mut kept = KeptSums::default();
         let services = ServiceNamesInSelector::from_selector(&predicate.selector);
         let sums = Vec::from_iter(
-            state.blocks.values().filter(|meta| meta.is_hourly && fence.has_any_rows_before_cutoff(&meta.log_ranges)),
+            state.blocks.values().filter(|meta| meta.is_hourly && fence.may_cover_any_rows(&meta.log_ranges)),
         );
         for meta in sums {
             let (from, to) = times_of_sums(predicate);
-            if from.0 <= meta.max_time_ns && meta.min_time_ns <= to.0 && services.may_be_in_block(meta) {
+            if from.0 <= meta.max_time_ns && meta.min_time_ns <= to.0 && services.any_may_be_in_block(meta) {
                 let read = self.read_kept_sums(tenant, meta.ulid, predicate, &mut kept).await;
                 read.map_err(|source| MergeError::Read { block: meta.ulid, source })?;
             }
         }
-        let by_id = predicate.selector.matchers().iter().find(|matcher| SampleIdMatcher::new(matcher).is_some());
+        let by_id = predicate.selector.matchers().iter().find(|matcher| CorrelationIdMatcher::new(matcher).is_some());
         let by_id = by_id.map(|matcher| {
             format!(
                 "Profiles and samples with this {} were kept, because a delete matches only labels, not ids.",
@@ -93,10 +93,10 @@ impl Compactor {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {
                 let entries = reader.read_partition_series(part).await?;
-                let matches = Vec::from_iter(
-                    entries.iter().map(|entry| predicate.labels_missing_to_decide_match(reader.meta(), &entry.labels)),
-                );
-                let series = Vec::from_iter((0..entries.len() as u32).filter(|at| matches[*at as usize] != DeleteMatch::No));
+                let matches =
+                    Vec::from_iter(entries.iter().map(|entry| predicate.match_series(reader.meta(), &entry.labels)));
+                let series =
+                    Vec::from_iter((0..entries.len() as u32).filter(|at| matches[*at as usize] != DeleteMatch::No));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
                     for sum in rows.iter().map(|row| hourly::row_to_push_summary(row, true)) {
                         // Skip hourly sums that end before the delete's time range. If the summed profiles had no duration, the end of the

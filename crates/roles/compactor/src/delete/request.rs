@@ -1,7 +1,7 @@
 //! Validates delete requests.
 
 use flamelake_catalog::DeletePredicate;
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::Matcher;
 use flamelake_model::{StatusError, TimestampMs};
 
@@ -45,7 +45,8 @@ impl DeleteRequest {
     /// single samples, but a delete removes whole profiles. It would therefore destroy more than a query with the same selector shows.
     /// Requests that are already stored are not checked again.
     pub(crate) fn refuse_sample_ids(self) -> Result<Self, StatusError> {
-        let keeps_samples = |matcher: &&Matcher| SampleIdMatcher::new(matcher).is_some() && matcher.matches_value("");
+        let keeps_samples =
+            |matcher: &&Matcher| CorrelationIdMatcher::new(matcher).is_some() && matcher.matches_value("");
         match self.predicate.selector.matchers().iter().find(keeps_samples) {
             None => Ok(self),
             Some(matcher) => Err(StatusError::invalid_argument(format!(

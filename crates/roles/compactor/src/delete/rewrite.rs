@@ -12,7 +12,7 @@ use tracing::info;
 use super::block_rewrite::BlockRewrite;
 use super::objects::{DeleteFolder, RemovedRows, Rewritten};
 use crate::Compactor;
-use crate::error::{DeleteError, MergeError};
+use crate::error::{MergeError, ProfileDeletionError};
 use crate::removals::describe_blocks_to_remove;
 
 /// Maximum number of passes over a tenant's blocks in one round. If concurrent commits keep changing the blocks, the next round continues
@@ -28,11 +28,9 @@ impl Compactor {
         folder: &DeleteFolder,
         fence: &LogPositionsAtDeleteStart,
         predicate: &DeletePredicate,
-    ) -> Result<Rewritten, DeleteError> {
+    ) -> Result<Rewritten, ProfileDeletionError> {
         let list_below_fence = |state: &CatalogState| {
-            Vec::from_iter(
-                state.blocks.values().filter(|meta| fence.has_any_rows_before_cutoff(&meta.log_ranges)).cloned(),
-            )
+            Vec::from_iter(state.blocks.values().filter(|meta| fence.may_cover_any_rows(&meta.log_ranges)).cloned())
         };
         let candidates = list_below_fence(&*self.deps.catalog.load(tenant).await?);
         let leaving =
@@ -54,7 +52,7 @@ impl Compactor {
         folder: &DeleteFolder,
         predicate: &DeletePredicate,
         select: impl Fn(&CatalogState) -> Vec<Arc<BlockMeta>>,
-    ) -> Result<Arc<CatalogState>, DeleteError> {
+    ) -> Result<Arc<CatalogState>, ProfileDeletionError> {
         // Blocks are immutable, so a block without a match never needs to be checked again.
         let mut clean = BTreeSet::new();
         for _ in 0..PASSES_MAX {
@@ -85,7 +83,7 @@ impl Compactor {
                 return Ok(state);
             }
         }
-        Err(DeleteError::Contention)
+        Err(ProfileDeletionError::Contention)
     }
 
     async fn holds_match(
@@ -105,7 +103,7 @@ impl Compactor {
         tenant: &TenantId,
         source: &BlockMeta,
         delete: Ulid,
-    ) -> Result<(), DeleteError> {
+    ) -> Result<(), ProfileDeletionError> {
         let folder = DeleteFolder::new(&self.deps.bucket, tenant, delete);
         let (_, predicate) =
             folder.predicate().await?.ok_or_else(|| folder.damaged("request.json", "the object is missing"))?;
@@ -123,7 +121,7 @@ impl Compactor {
         state: &CatalogState,
         source: &BlockMeta,
         predicate: &DeletePredicate,
-    ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), DeleteError> {
+    ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), ProfileDeletionError> {
         let rewrite = BlockRewrite {
             bucket: &self.deps.bucket,
             tenant,
@@ -144,7 +142,7 @@ impl Compactor {
         state: &CatalogState,
         source: &BlockMeta,
         predicate: &DeletePredicate,
-    ) -> Result<Arc<CatalogState>, DeleteError> {
+    ) -> Result<Arc<CatalogState>, ProfileDeletionError> {
         let (rest, removed) = self.write_rest(tenant, folder, state, source, predicate).await?;
         // Store the counts of removed rows before the commit. In the opposite order, a crash in between would leave these rows out of the
         // delete's final report.
@@ -175,7 +173,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-    ) -> Result<BTreeSet<Ulid>, DeleteError> {
+    ) -> Result<BTreeSet<Ulid>, ProfileDeletionError> {
         let mut blocks = self.deps.catalog.stored_blocks(tenant).await?;
         blocks.retain(|block| !state.blocks.contains_key(block));
         Ok(blocks)

@@ -50,11 +50,11 @@ fn a_delete_matches_rows_by_labels_and_type() {
 fn a_fence_separates_older_from_newer_blocks() {
     let fence = LogPositionsAtDeleteStart::new(0, 1, [("a/1".to_owned(), 10)].into());
     let range = |log: &str, from, to| WriteAheadLogRange::new(log, from, to);
-    assert!(fence.has_any_rows_before_cutoff(&[range("a/1", 5, 10)]));
-    assert!(!fence.has_any_rows_before_cutoff(&[range("a/1", 10, 12)]));
-    assert!(!fence.has_any_rows_before_cutoff(&[range("b/1", 0, 12)]));
-    assert!(fence.has_any_rows_before_cutoff(&[range("b/1", 0, 12), range("a/1", 0, 3)]));
-    assert!(fence.has_any_rows_before_cutoff(&[]));
+    assert!(fence.may_cover_any_rows(&[range("a/1", 5, 10)]));
+    assert!(!fence.may_cover_any_rows(&[range("a/1", 10, 12)]));
+    assert!(!fence.may_cover_any_rows(&[range("b/1", 0, 12)]));
+    assert!(fence.may_cover_any_rows(&[range("b/1", 0, 12), range("a/1", 0, 3)]));
+    assert!(fence.may_cover_any_rows(&[]));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadAheadGuard, SampleReadMode};
+use flamelake_block::reader::{BlockReader, PartitionDataToRead, PrefetchedBuffers, SampleReadMode};
 use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
@@ -60,7 +60,7 @@ pub(super) async fn fetch(
     readers: &[BlockReader],
     run: &PrefetchRun,
     bytes_max: u64,
-) -> Result<Vec<ReadAheadGuard>, MergeError> {
+) -> Result<Vec<PrefetchedBuffers>, MergeError> {
     if run.bytes > bytes_max {
         return Ok(Vec::new());
     }

@@ -6,12 +6,14 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_block::writer::UploadPart;
-use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, TimePeriod, Ulid, WriteAheadLogRange};
+use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, RowTimeBounds, Ulid, WriteAheadLogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::shard::Shard;
-use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, OpenPartition, ShardMetadata, WriteError};
+use flamelake_block::writer::UploadPart;
+use flamelake_block::writer::{
+    BlockProvenance, BlockWriter, FinishedBlock, PartitionInProgress, ShardMetadata, WriteError,
+};
 use flamelake_model::TenantId;
 use flamelake_runtime::spawn_blocking;
 
@@ -31,9 +33,9 @@ struct Part {
     ulid: Ulid,
     level: u32,
     shard: Shard,
-    period: TimePeriod,
+    period: RowTimeBounds,
     writer: BlockWriter,
-    open: Option<OpenPartition>,
+    open: Option<PartitionInProgress>,
 }
 
 impl ResultBlocks {
@@ -45,7 +47,7 @@ impl ResultBlocks {
     ) -> Result<Self, MergeError> {
         let shard = sources.first().map_or(Shard::ALL_SERVICES, |reader| reader.meta().shard);
         let is_hourly = sources.iter().any(|reader| reader.meta().is_hourly);
-        let periods = TimePeriod::split_timeline_at(&task.cuts);
+        let periods = RowTimeBounds::split_timeline_at(&task.cuts);
         let places: Vec<_> =
             shard.split(task.split_bits).flat_map(|shard| periods.iter().map(move |period| (shard, *period))).collect();
         if places.len() != ulids.len()
@@ -59,7 +61,7 @@ impl ResultBlocks {
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
-            let writer = if is_version_2 { writer.with_multi_hour_sample_sums() } else { writer };
+            let writer = if is_version_2 { writer.with_long_rollups() } else { writer };
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }
@@ -75,7 +77,11 @@ impl ResultBlocks {
 
     /// Returns the indexes of the result blocks that receive the rows of `service` in `period`, each with the part of `period` that it
     /// covers.
-    pub(super) fn targets(&self, service: &str, period: TimePeriod) -> Result<Vec<(usize, TimePeriod)>, MergeError> {
+    pub(super) fn targets(
+        &self,
+        service: &str,
+        period: RowTimeBounds,
+    ) -> Result<Vec<(usize, RowTimeBounds)>, MergeError> {
         let own = Shard::for_service(service);
         let parts = self.parts.iter().enumerate().filter(|(_, part)| part.shard.contains(own));
         let targets: Vec<_> = parts.filter_map(|(at, part)| Some((at, part.period.intersect(period)?))).collect();
@@ -126,12 +132,12 @@ impl ResultBlocks {
         sources: &[BlockReader],
     ) -> Result<Vec<FinishedBlock>, MergeError> {
         self.join_empty_periods();
-        let periods: Vec<TimePeriod> = self.parts.iter().map(|part| part.period).collect();
+        let periods: Vec<RowTimeBounds> = self.parts.iter().map(|part| part.period).collect();
         let empty_time_ns = sources.iter().map(|reader| reader.meta().max_time_ns).max().unwrap_or_default();
         let mut blocks = Vec::new();
         for Part { ulid, level, shard, period, writer, .. } in self.parts {
             let mut identity =
-                BlockIdAndOrigin { ulid, tenant: tenant.clone(), level, log_ranges: Vec::new(), sources: Vec::new() };
+                BlockProvenance { ulid, tenant: tenant.clone(), level, log_ranges: Vec::new(), sources: Vec::new() };
             for source in sources {
                 if let Some(ranges) = claimed_ranges(source.meta(), period, &periods) {
                     identity.sources.push(source.meta().ulid);
@@ -159,7 +165,7 @@ impl ResultBlocks {
         self.parts.dedup_by(|later, earlier| {
             let joins = later.shard == earlier.shard && (later.writer.is_empty() || earlier.writer.is_empty());
             if joins {
-                let period = TimePeriod { last_ns: later.period.last_ns, ..earlier.period };
+                let period = RowTimeBounds { last_ns: later.period.last_ns, ..earlier.period };
                 if earlier.writer.is_empty() {
                     std::mem::swap(earlier, later);
                 }
@@ -175,9 +181,13 @@ impl ResultBlocks {
 ///
 /// If all rows of `source` fall into one period, the block of that period inherits all ranges, and the other blocks get `None`. This keeps
 /// the lists in `block.json` short.
-fn claimed_ranges(source: &BlockMeta, own: TimePeriod, periods: &[TimePeriod]) -> Option<Vec<WriteAheadLogRange>> {
+fn claimed_ranges(
+    source: &BlockMeta,
+    own: RowTimeBounds,
+    periods: &[RowTimeBounds],
+) -> Option<Vec<WriteAheadLogRange>> {
     let has_all_rows =
-        |period: &&TimePeriod| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
+        |period: &&RowTimeBounds| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
     match periods.iter().find(has_all_rows) {
         Some(period) => (*period == own).then(|| source.log_ranges.to_vec()),
         None => Some(source.log_ranges.iter().filter_map(|range| range.restrict_to_period(own)).collect()),

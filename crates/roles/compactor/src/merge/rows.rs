@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use flamelake_block::meta::TimePeriod;
-use flamelake_block::partition::initial_used_flags_per_stack;
+use flamelake_block::meta::RowTimeBounds;
+use flamelake_block::partition::cleared_stack_usage_mask;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
@@ -66,7 +66,7 @@ impl<'a> RowsMerger<'a> {
     pub(super) async fn rows(
         &self,
         slice: &Slice,
-        period: TimePeriod,
+        period: RowTimeBounds,
         counts: &mut MergeCounts,
     ) -> Result<Vec<RowsOfOneSeries>, MergeError> {
         let mut builders: Vec<SeriesBuilder<'_>> =
@@ -87,12 +87,12 @@ impl<'a> RowsMerger<'a> {
     pub(super) async fn find_used_stacks(
         &self,
         slices: &[Slice],
-        period: TimePeriod,
+        period: RowTimeBounds,
         symbols: &dyn SymbolSource,
     ) -> Result<UsedStacks, MergeError> {
         let series = Vec::from_iter(slices.iter().flat_map(|slice| &slice.series));
         let keeps_all = series.iter().all(|one| matches!(one.filter, RowFilter::All));
-        let mut used = UsedStacks { stacks: initial_used_flags_per_stack(symbols), samples: 0 };
+        let mut used = UsedStacks { stacks: cleared_stack_usage_mask(symbols), samples: 0 };
         for (at, input) in self.inputs.iter().enumerate() {
             let reader = &self.readers[input.source];
             let wanted = find_in_input(series.iter().copied(), at);
@@ -132,7 +132,7 @@ impl<'a> RowsMerger<'a> {
         &self,
         input: &Input,
         wanted: &BTreeMap<u32, usize>,
-        period: TimePeriod,
+        period: RowTimeBounds,
         builders: &mut [SeriesBuilder<'_>],
         counts: &mut MergeCounts,
     ) -> Result<(), MergeError> {

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use flamelake_block::meta::TimePeriod;
+use flamelake_block::meta::RowTimeBounds;
 use flamelake_block::reader::BlockReader;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{ProfileId, TimestampNs};
@@ -24,7 +24,7 @@ const KEPT_SAMPLE_BYTES: u64 = 8;
 #[derive(Debug)]
 pub(super) struct Slice {
     pub(super) series: Vec<MergedSeries>,
-    pub(super) period: TimePeriod,
+    pub(super) period: RowTimeBounds,
     /// The profiles to drop because an earlier source block has them too, as pairs of source block index and profile id. It is filled only
     /// if one series is divided by time, because the first copy may then be in another slice.
     pub(super) repeated: HashSet<(usize, ProfileId)>,
@@ -83,7 +83,7 @@ pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Sl
 }
 
 fn whole_series(series: Vec<MergedSeries>) -> Slice {
-    Slice { series, period: TimePeriod::UNBOUNDED, repeated: HashSet::new() }
+    Slice { series, period: RowTimeBounds::UNBOUNDED, repeated: HashSet::new() }
 }
 
 /// Groups adjacent series for as long as their rows fit into `bytes_max`. Each group has at least one series.
@@ -128,7 +128,7 @@ async fn split_by_time(
     let repeated = repeated(&entries);
     let starts = starts(&mut entries, bytes_max.max(series.bytes.div_ceil(PIECES_MAX)));
     let piece = |period| Slice { series: vec![series.clone()], period, repeated: repeated.clone() };
-    Ok(TimePeriod::split_timeline_at(&starts[1..]).into_iter().map(piece).collect())
+    Ok(RowTimeBounds::split_timeline_at(&starts[1..]).into_iter().map(piece).collect())
 }
 
 /// Finds the profiles that an earlier source block also has. The entries must be grouped by source block. Duplicates within one block are
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn slices_of_whole_series_are_joined_while_the_writer_has_room() {
         let whole = |samples| whole_series(vec![MergedSeries { samples, ..MergedSeries::default() }]);
-        let piece = || Slice { period: TimePeriod { first_ns: 5, ..TimePeriod::UNBOUNDED }, ..whole(1) };
+        let piece = || Slice { period: RowTimeBounds { first_ns: 5, ..RowTimeBounds::UNBOUNDED }, ..whole(1) };
         let slices = vec![whole(4), whole(6), whole(1), piece(), piece(), whole(1), whole(11), whole(0)];
         let counts = Vec::from_iter(join_slices(slices, 10 * KEPT_SAMPLE_BYTES).iter().map(Vec::len));
         assert_eq!(counts, [2, 1, 1, 1, 1, 1, 1]);

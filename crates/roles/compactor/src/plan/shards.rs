@@ -203,13 +203,13 @@ impl Window<'_> {
         let services_max = limits.services_max.min(limits.partitions_max() / 2) as u64;
         let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
         // Each service belongs to exactly one shard, so too many shards would leave some empty. Allow at most one shard per two services.
-        let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::BITS_MAX.into());
+        let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::PREFIX_BITS_MAX.into());
         self.shards.keys().map(|shard| shard.prefix_bits()).fold(wanted.min(useful) as u8, u8::max)
     }
 
     /// Returns a lower bound for the number of services in this time window. The bound becomes exact as the blocks are merged.
     fn services(&self) -> usize {
-        let mut by_bits = [0; Shard::BITS_MAX as usize + 1];
+        let mut by_bits = [0; Shard::PREFIX_BITS_MAX as usize + 1];
         for (shard, blocks) in &self.shards {
             by_bits[usize::from(shard.prefix_bits())] +=
                 blocks.iter().map(|block| block.service_count()).max().unwrap_or(0);

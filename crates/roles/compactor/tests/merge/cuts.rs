@@ -47,7 +47,7 @@ async fn a_delete_that_empties_one_period_spares_the_others() {
     let request = DeleteRequest::parse("{}", None, None, Some(TimestampMs(START_MS + 25_000))).unwrap();
     for world in [&whole, &world] {
         let id = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap().id;
-        world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
+        world.compactor.process_tenant_deletes(&world.tenant).await.unwrap();
         world.lose_catalog().await;
         finish(world, id).await;
     }

@@ -48,7 +48,7 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
 /// Advances the delete and sweeps until its receipt exists, and returns the final status.
 pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteRequestStatus {
     for _ in 0..10 {
-        let left = world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
+        let left = world.compactor.process_tenant_deletes(&world.tenant).await.unwrap();
         let status = world.compactor.delete_request_status(&world.tenant, id).await.unwrap().unwrap();
         assert_eq!(left == 0, status.state == DeleteRequestState::Done);
         if left == 0 {
@@ -153,11 +153,11 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
     assert_eq!(status.state, DeleteRequestState::Accepted);
     assert_eq!(world.compactor.compact_tenant(&world.tenant).await.unwrap(), 0);
-    assert!(world.compactor.advance_tenant_deletes(&world.tenant).await.is_err());
+    assert!(world.compactor.process_tenant_deletes(&world.tenant).await.is_err());
     world.ingester.is_dead.store(false, Ordering::Relaxed);
     // Set the fence but fail the rewrite. Then add blocks and merge before the rewrite runs.
     world.faults.inject_for_matching_keys(StorageOperation::Put, "blocks/", 0, 1, StorageFault::Fail);
-    let _ = world.compactor.advance_tenant_deletes(&world.tenant).await;
+    let _ = world.compactor.process_tenant_deletes(&world.tenant).await;
     world.faults.clear();
     for _ in 0..2 {
         world.add(random_block(&mut rng), 0).await;
@@ -193,9 +193,9 @@ async fn a_failure_at_any_write_of_a_delete_loses_and_doubles_nothing() {
                 }
                 world.faults.inject_for_matching_keys(operation, "", skip, 1, fault.clone());
                 let created = world.compactor.create_delete_request(&world.tenant, &request()).await;
-                let _ = world.compactor.advance_tenant_deletes(&world.tenant).await;
+                let _ = world.compactor.process_tenant_deletes(&world.tenant).await;
                 world.sweep_after(LONG).await;
-                let _ = world.compactor.advance_tenant_deletes(&world.tenant).await;
+                let _ = world.compactor.process_tenant_deletes(&world.tenant).await;
                 world.faults.clear();
                 let accepted = world.compactor.list_delete_requests(&world.tenant, 10).await.unwrap();
                 // Even if the call failed, the delete may have been accepted.
@@ -227,7 +227,10 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     let before = world.state().await;
     let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
     let job = flamelake_compactor::BlocksToMerge { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
-    assert_eq!(world.compactor.try_merge_into_one_block(&world.tenant, &before, &job).await.unwrap(), MergeOutcome::Committed);
+    assert_eq!(
+        world.compactor.try_merge_into_one_block(&world.tenant, &before, &job).await.unwrap(),
+        MergeOutcome::Committed
+    );
     finish(&world, status.id).await;
     check(&world.answers().await, &expected, "after merge and delete");
 }
@@ -254,7 +257,7 @@ async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_o
         let request = if deletes_all { DeleteRequest::parse("{}", None, None, None).unwrap() } else { request() };
         let expected = if deletes_all { World::new(1 << 30).answers().await } else { some_left };
         let id = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap().id;
-        assert_eq!(world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap(), 1);
+        assert_eq!(world.compactor.process_tenant_deletes(&world.tenant).await.unwrap(), 1);
         let covered = world.state().await.covered.clone();
         world.lose_catalog().await;
         if restores {

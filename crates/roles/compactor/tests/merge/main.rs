@@ -206,8 +206,14 @@ async fn a_lost_race_deletes_nothing() {
     let old = world.state().await;
     let ids: Vec<_> = old.blocks.keys().copied().collect();
     let job = |blocks: &[flamelake_catalog::Ulid]| BlocksToMerge { level: 1, blocks: blocks.to_vec() };
-    assert_eq!(world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[..2])).await.unwrap(), MergeOutcome::Committed);
-    assert_eq!(world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[1..])).await.unwrap(), MergeOutcome::Conflict);
+    assert_eq!(
+        world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[..2])).await.unwrap(),
+        MergeOutcome::Committed
+    );
+    assert_eq!(
+        world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[1..])).await.unwrap(),
+        MergeOutcome::Conflict
+    );
     check(&world.answers().await, &before, "after a merge");
     assert_eq!(world.state().await.blocks.len(), 2);
 }

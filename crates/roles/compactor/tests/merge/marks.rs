@@ -17,11 +17,14 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     let world = World::new(1 << 30);
     let catalog =
         CatalogStore::new(world.bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
-    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_unflushed_log_marker(log));
-    catalog.commit(&world.tenant, Commit::for_markers_of_unflushed_rows(&marks, &[])).await.unwrap();
+    let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.generate_unflushed_rows_marker(log));
+    catalog.commit(&world.tenant, Commit::from_marker_changes(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
     world.compactor.clean_up_all_tenants().await;
-    assert_eq!(world.state().await.ingesters_with_unflushed_rows(), IngestersToQuery::Only(["forgotten", "one"].into()));
+    assert_eq!(
+        world.state().await.ingesters_with_unflushed_rows(),
+        IngestersToQuery::Only(["forgotten", "one"].into())
+    );
 }
 
 #[tokio::test]
@@ -62,7 +65,7 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
         .unwrap();
     world
         .catalog
-        .forget_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .prune_departed_ingester_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
         .await
         .unwrap();
     assert_eq!(world.state().await.last_flushed_segment("gone/A"), 5);
@@ -71,12 +74,12 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
 #[tokio::test]
 async fn a_restore_can_continue_its_log_after_all_its_blocks_have_expired() {
     let world = World::new(1 << 30);
-    let restore_log = format!("{}d/A", flamelake_catalog::RESTORE_LOG_PREFIX);
+    let restore_log = format!("{}d/A", flamelake_catalog::BACKUP_RESTORE_LOG_NAME_PREFIX);
     let covered = [(restore_log.clone(), (0, 1)), ("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
     world
         .catalog
-        .forget_departed_ingesters(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .prune_departed_ingester_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
         .await
         .unwrap();
     let state = world.state().await;
@@ -102,7 +105,11 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
         .unwrap();
     for (expired_ms, watermark) in [(1000, 5), (1001, 0)] {
         let state = world.state().await;
-        world.catalog.forget_departed_ingesters(&world.tenant, &state, &["one"].into(), expired_ms).await.unwrap();
+        world
+            .catalog
+            .prune_departed_ingester_watermarks(&world.tenant, &state, &["one"].into(), expired_ms)
+            .await
+            .unwrap();
         assert_eq!(world.state().await.last_flushed_segment("gone/A"), watermark);
     }
 }

@@ -79,7 +79,7 @@ impl Owner {
         for minute in 0..minutes {
             if minute % 15 == 0 {
                 self.compactor.clean_up_all_tenants().await;
-                self.compactor.advance_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
+                self.compactor.process_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
             }
             self.compactor.compact_all_owned_tenants().await;
             self.world.advance(Duration::from_secs(60));

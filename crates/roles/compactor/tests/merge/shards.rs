@@ -9,8 +9,8 @@ use std::time::Duration;
 use flamelake_catalog::{CatalogState, Shard, Ulid};
 use flamelake_compactor::MergeOutcome;
 use flamelake_compactor::{
-    BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask, OwnsAllTenants,
-    TenantOwnership,
+    BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask,
+    SingleCompactorOwnership, TenantOwnership,
 };
 use flamelake_config::Limits;
 use flamelake_model::TenantId;
@@ -100,7 +100,7 @@ async fn shards_give_the_same_answers_and_hold_repeated_pushes_once() {
     let blocks = blocks("shards_give_the_same_answers", 3);
     let once = world_with_blocks(&blocks).await.some_answers().await;
     let world = world_with_blocks(&blocks).await;
-    let compactor = compactor(&world, OwnsAllTenants);
+    let compactor = compactor(&world, SingleCompactorOwnership);
     compactor.compact_all_owned_tenants().await;
     check(&world.some_answers().await, &once, "in shards");
     // The duplicate block arrives after the original has already been split into shards.
@@ -198,7 +198,10 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
     world.upgrade().await;
     let state = world.state().await;
     let before = world.answers().await;
-    assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap(), MergeOutcome::Committed);
+    assert_eq!(
+        world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 2)).await.unwrap(),
+        MergeOutcome::Committed
+    );
     for when in ["beside their source", "alone"] {
         world.lose_catalog().await;
         let repaired = world.state().await;
@@ -220,16 +223,22 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
         let old = world.state().await;
         let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
         if splits_before {
-            assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap(), MergeOutcome::Committed);
+            assert_eq!(
+                world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap(),
+                MergeOutcome::Committed
+            );
         }
-        world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
+        world.compactor.process_tenant_deletes(&world.tenant).await.unwrap();
         if splits_after {
-            assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap(), MergeOutcome::Conflict);
+            assert_eq!(
+                world.compactor.try_run_merge_task(&world.tenant, &old, &split(&old, 2)).await.unwrap(),
+                MergeOutcome::Conflict
+            );
         }
         world.lose_catalog().await;
         world.advance(LONG);
         // After the repair, the shards of the late split can be live for a moment. The delete finds them through their source blocks.
-        world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
+        world.compactor.process_tenant_deletes(&world.tenant).await.unwrap();
         check(&world.some_answers().await, &expected, "without the catalog");
         finish(&world, status.id).await;
         expect_no_garbage(&world).await;
@@ -241,18 +250,21 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
 async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     let world = world_with_blocks(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
-    assert_eq!(world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap(), MergeOutcome::Committed);
+    assert_eq!(
+        world.compactor.try_run_merge_task(&world.tenant, &state, &split(&state, 1)).await.unwrap(),
+        MergeOutcome::Committed
+    );
     let first = Shard::new(1, 0).unwrap();
     let second = Shard::new(1, 1).unwrap();
     let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::for_service(name))).collect();
     let request = DeleteRequest::parse(&format!("{{service_name=~{:?}}}", names.join("|")), None, None, None).unwrap();
     let status = world.compactor.create_delete_request(&world.tenant, &request).await.unwrap();
-    world.compactor.advance_tenant_deletes(&world.tenant).await.unwrap();
+    world.compactor.process_tenant_deletes(&world.tenant).await.unwrap();
     world.lose_catalog().await;
     assert_eq!(shards(&*world.state().await), [second], "the sources still have files, and do not come back");
     finish(&world, status.id).await;
 
-    let compactor = compactor(&world, OwnsAllTenants);
+    let compactor = compactor(&world, SingleCompactorOwnership);
     for live in [1, 1, 0] {
         compactor.clean_up_all_tenants().await;
         assert_eq!(world.state().await.blocks.len(), live, "the grace period is two days");

@@ -6,14 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterAdminApi, SoleIngester};
+use flamelake_api::roles::{IngesterAdminApi, NamedMemberClient, StandaloneIngester};
 use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit};
 use flamelake_compactor::MergeOutcome;
-use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, OwnsAllTenants, TenantOwnership};
+use flamelake_compactor::{
+    BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, SingleCompactorOwnership, TenantOwnership,
+};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::{
     ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult,
@@ -25,7 +27,7 @@ use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOut
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
-use flamelake_query_engine::{PartialAnswerMerger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute_query};
 use flamelake_runtime::clock::{Clock, SharedClock, SystemClock};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
@@ -160,8 +162,8 @@ impl World {
         let deps = CompactorDeps {
             bucket: bucket.clone(),
             catalog: Arc::clone(&catalog),
-            ownership: Arc::new(OwnsAllTenants),
-            ingesters: Arc::new(SoleIngester::<dyn IngesterAdminApi>(ClusterMemberHandle {
+            ownership: Arc::new(SingleCompactorOwnership),
+            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(NamedMemberClient {
                 name: "one".to_owned(),
                 api: Arc::clone(&ingester) as _,
             })),
@@ -187,11 +189,11 @@ impl World {
     pub(crate) fn compactor_with_cluster_format(&self, format: &Arc<AtomicU32>) -> Compactor {
         let format = Arc::clone(format);
         let catalog = catalog(&self.bucket, &self.clock)
-            .with_callbacks_for_format_upgrades(move || Some(format.load(Ordering::Relaxed)), drop);
+            .with_format_negotiation(move || Some(format.load(Ordering::Relaxed)), drop);
         self.compactor_on(
             catalog,
             CompactorConfig::default(),
-            Arc::new(OwnsAllTenants),
+            Arc::new(SingleCompactorOwnership),
             Arc::new(Arc::new(Limits::default())),
         )
     }
@@ -213,12 +215,12 @@ impl World {
         ownership: Arc<dyn TenantOwnership>,
         limits: Arc<dyn LimitsSource>,
     ) -> Compactor {
-        let ingester = ClusterMemberHandle { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
+        let ingester = NamedMemberClient { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
         let deps = CompactorDeps {
             bucket: self.bucket.clone(),
             catalog: Arc::new(catalog),
             ownership,
-            ingesters: Arc::new(SoleIngester::<dyn IngesterAdminApi>(ingester)),
+            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ingester)),
             limits,
             clock: Arc::new(self.clock.clone()),
             registry: Registry::new(),
@@ -268,7 +270,7 @@ impl World {
 
     /// Uploads a block of these rows without committing it. The block covers the ten log positions after `from`.
     pub(crate) async fn upload(&self, rows: &[Rows], level: u32, from: u64) -> BlockMeta {
-        let identity = BlockIdAndOrigin {
+        let identity = BlockProvenance {
             ulid: self.catalog.next_block_id(&*self.state().await),
             tenant: self.tenant.clone(),
             level,
@@ -321,7 +323,10 @@ impl World {
         let state = self.state().await;
         let level = state.blocks.values().map(|block| block.level).max().unwrap() + 1;
         let job = BlocksToMerge { level, blocks: state.blocks.keys().copied().collect() };
-        assert_eq!(self.compactor.try_merge_into_one_block(&self.tenant, &state, &job).await.unwrap(), MergeOutcome::Committed);
+        assert_eq!(
+            self.compactor.try_merge_into_one_block(&self.tenant, &state, &job).await.unwrap(),
+            MergeOutcome::Committed
+        );
         assert_eq!(self.state().await.blocks.len(), 1);
     }
 
@@ -346,7 +351,7 @@ impl World {
         for (number, query) in queries.into_iter().enumerate() {
             let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
             for reader in &readers {
-                merger.add(execute(reader, &query).await.unwrap()).unwrap();
+                merger.add(execute_query(reader, &query).await.unwrap()).unwrap();
             }
             lines.extend(text(merger.finish().unwrap().result).into_iter().map(|line| format!("{number}: {line}")));
         }
@@ -406,7 +411,7 @@ fn partition(rows: &Rows) -> PartitionRows {
     let mut ids = Vec::new();
     table.intern_profile_symbols(&frame, &mut ids);
     let stack_names = |stack: u32| {
-        let locations = frame.stack(stack).iter().rev();
+        let locations = frame.locations_of_stack(stack).iter().rev();
         let lines = locations.flat_map(|at| frame.location_lines(&frame.locations[*at as usize]).iter().rev());
         lines.map(|line| frame.strings.get(frame.functions[line.function as usize].name)).collect::<Vec<_>>().join(";")
     };
@@ -510,7 +515,11 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict = GlobalTopKTree::find([result.into_tree_set().unwrap()], 3, &HeaviestNodesRequest::default());
+            let verdict = GlobalTopKTree::from_server_results(
+                [result.into_tree_set().unwrap()],
+                3,
+                &HeaviestNodesRequest::default(),
+            );
             let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             vec![format!("{:?}", top_k.view().nodes())]
         }
@@ -520,7 +529,7 @@ fn text(result: PartialResult) -> Vec<String> {
         PartialResult::TimeSeries(all) => all.into_iter().map(|series| format!("{series:?}")).collect(),
         PartialResult::FunctionSeries(all) => vec![format!("{all:?}")],
         PartialResult::FunctionSums(all) => vec![format!("{all:?}")],
-        PartialResult::Functions(index) => vec![format!("{:?}", index.functions())],
+        PartialResult::Functions(index) => vec![format!("{:?}", index.occurrences_by_function())],
         PartialResult::Heatmap(all) => all.into_iter().map(|dots| format!("{dots:?}")).collect(),
         PartialResult::Coverage(all) => vec![format!("{all:?}")],
         PartialResult::TimeSpan(span) => vec![format!("{span:?}")],

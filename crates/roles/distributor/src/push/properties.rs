@@ -52,7 +52,7 @@ fn stored(harness: &Harness) -> BTreeMap<(String, String), i64> {
             let pod = group.labels.iter().find(|(name, _)| frame.strings.get(*name) == "pod");
             let pod = pod.map_or("", |(_, value)| frame.strings.get(*value));
             for sample in group.samples_start as usize..group.samples_end as usize {
-                let locations = frame.stack(frame.sample_stacks[sample]).iter().rev();
+                let locations = frame.locations_of_stack(frame.sample_stacks[sample]).iter().rev();
                 let names = locations
                     .flat_map(|at| frame.location_lines(&frame.locations[*at as usize]))
                     .map(|line| frame.strings.get(frame.functions[line.function as usize].name));

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::{
-    Distributor, DistributorConfig, DistributorCount, DistributorDeps, ProfileContent, PushBatch, PushSeries,
+    Distributor, DistributorConfig, DistributorCountFn, DistributorDeps, IncomingSeries, ProfileContent, PushBatch,
     UnvalidatedProfile,
 };
 
@@ -88,14 +88,14 @@ impl Harness {
             clock: clock.to_shared_clock(),
             limits: Arc::new(Arc::new(limits)),
             ingester: Arc::clone(&ingester) as Arc<dyn IngesterAppendApi>,
-            distributors: DistributorCount::single(),
+            distributors: DistributorCountFn::single(),
             registry: registry.clone(),
         };
         let distributor = Distributor::new(config, deps);
         Self { distributor, ingester, clock, registry }
     }
 
-    pub(super) async fn push(&self, series: Vec<PushSeries>) -> Result<(), StatusError> {
+    pub(super) async fn push(&self, series: Vec<IncomingSeries>) -> Result<(), StatusError> {
         self.distributor.push(&TenantId::anonymous(), PushBatch { series }).await
     }
 
@@ -132,8 +132,8 @@ impl Harness {
     }
 }
 
-fn with_labels(labels: &[(&str, &str)], pprofs: Vec<Vec<u8>>) -> PushSeries {
-    PushSeries {
+fn with_labels(labels: &[(&str, &str)], pprofs: Vec<Vec<u8>>) -> IncomingSeries {
+    IncomingSeries {
         labels: labels.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect(),
         profiles: pprofs
             .into_iter()
@@ -142,7 +142,7 @@ fn with_labels(labels: &[(&str, &str)], pprofs: Vec<Vec<u8>>) -> PushSeries {
     }
 }
 
-pub(super) fn series(service: &str, pprofs: Vec<Vec<u8>>) -> PushSeries {
+pub(super) fn series(service: &str, pprofs: Vec<Vec<u8>>) -> IncomingSeries {
     with_labels(&[("service_name", service), ("__name__", "process_cpu")], pprofs)
 }
 
@@ -365,7 +365,7 @@ async fn profiles_that_are_too_large_together_are_refused_together() {
         limits.ingestion_body_limit_mb = 1.0;
         limits.ingestion_rate_mb = 0.0;
     });
-    let big = |fill: &str| cpu().folded_stacks("main 1").unreferenced_string(&fill.repeat(600 << 10)).gzip();
+    let big = |fill: &str| cpu().folded_stacks("main 1").with_unused_string(&fill.repeat(600 << 10)).gzip();
     let limits = |limits: &mut Limits| {
         limits.ingestion_body_limit_mb = 1.0;
         limits.ingestion_rate_mb = 0.0;
@@ -406,7 +406,7 @@ async fn deep_stacks_lose_their_middle() {
     harness.push_one(cpu().add_sample(&stack.join(";"), &[1]).gzip()).await.unwrap();
     let frame = &harness.frames()[0];
     let names: Vec<&str> = frame
-        .stack(0)
+        .locations_of_stack(0)
         .iter()
         .flat_map(|at| frame.location_lines(&frame.locations[*at as usize]))
         .map(|line| frame.strings.get(frame.functions[line.function as usize].name))
@@ -482,7 +482,7 @@ async fn the_rate_limit_refuses_until_time_has_passed() {
         limits.ingestion_rate_mb = 1.0;
         limits.ingestion_burst_size_mb = 1.0;
     });
-    let half = || cpu().folded_stacks("main 1").unreferenced_string(&"x".repeat(600 << 10)).gzip();
+    let half = || cpu().folded_stacks("main 1").with_unused_string(&"x".repeat(600 << 10)).gzip();
     harness.push_one(half()).await.unwrap();
     let error = harness.push_one(half()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
@@ -499,7 +499,7 @@ async fn the_rate_is_taken_before_the_profile_is_judged() {
         limits.ingestion_rate_mb = 1.0;
         limits.ingestion_burst_size_mb = 1.0;
     });
-    let old = cpu().folded_stacks("main 1").unreferenced_string(&"x".repeat(600 << 10)).time_ns(1).gzip();
+    let old = cpu().folded_stacks("main 1").with_unused_string(&"x".repeat(600 << 10)).time_ns(1).gzip();
     harness.push_one(old.clone()).await.unwrap_err();
     harness.push_one(old).await.unwrap_err();
     assert_eq!(harness.discarded(), "not_in_ingestion_window=1 rate_limited=1");
@@ -608,7 +608,7 @@ async fn what_sampling_drops_may_leave_its_totals() {
     let base = "__name__=process_cpu __period_type__=cpu __period_unit__=nanoseconds";
     let expected = format!("{base} __sampled__=true __service_name__=s service_name=s");
     assert_eq!((frame.groups.len(), labels(&frame, 0)), (1, expected));
-    let stack = frame.stack(frame.sample_stacks[0]);
+    let stack = frame.locations_of_stack(frame.sample_stacks[0]);
     assert_eq!((frame.sample_values.clone(), stack.len(), frame.functions.len()), (vec![12], 1, 1));
     assert_eq!(frame.strings.get(frame.functions[0].name), "[no stack]");
     assert_eq!(harness.discarded(), "");

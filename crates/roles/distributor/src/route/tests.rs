@@ -1,8 +1,6 @@
 //! Tests where a frame goes when ingesters refuse it, are unreachable, or their responses are lost.
 
-use flamelake_api::roles::{
-    AppendRequest, ClusterMemberHandle, IngesterAppendApi, IngestersForPushes, ProfileToAppend,
-};
+use flamelake_api::roles::{AppendRequest, IngesterAppendApi, NamedMemberClient, ProfileToAppend, PushRouter};
 use flamelake_config::ByteSize;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use parking_lot::Mutex;
@@ -59,15 +57,15 @@ impl IngesterAppendApi for FakeIngester {
 struct ThreeIngesters([Arc<FakeIngester>; 3]);
 
 #[async_trait]
-impl IngestersForPushes for ThreeIngesters {
+impl PushRouter for ThreeIngesters {
     fn for_service(
         &self,
         _: &TenantId,
         service_name: &str,
         _: usize,
         count: usize,
-    ) -> Vec<ClusterMemberHandle<dyn IngesterAppendApi>> {
-        let member = |at: usize| ClusterMemberHandle {
+    ) -> Vec<NamedMemberClient<dyn IngesterAppendApi>> {
+        let member = |at: usize| NamedMemberClient {
             name: at.to_string(),
             api: Arc::clone(&self.0[at]) as Arc<dyn IngesterAppendApi>,
         };
@@ -83,7 +81,7 @@ fn three(plans: [&[Fault]; 3]) -> (IngesterRouter, [Arc<FakeIngester>; 3]) {
     let deps = IngesterRouterDeps {
         members: Arc::new(ThreeIngesters(fakes.clone())),
         clock: FakeClock::default().to_shared_clock(),
-        distributors: DistributorCount::single(),
+        distributors: DistributorCountFn::single(),
         registry: Registry::new(),
     };
     let config = DistributorConfig { service_rate_per_shard: ByteSize(1 << 20), ..DistributorConfig::default() };

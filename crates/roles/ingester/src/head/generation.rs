@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, empty_profile, label_name};
-use flamelake_pprof::frame::{LabelledSampleRange, ProfileFrame};
+use flamelake_pprof::frame::{ProfileFrame, SameLabelSampleRange};
 use flamelake_pprof::{series_fingerprint, series_labels};
 use flamelake_symbols::{SymbolSnapshot, SymbolTable};
 use hashbrown::HashMap;
@@ -197,7 +197,7 @@ impl PartitionHead {
 
 impl AppendBuffers {
     /// Sorts a group of samples that have the same labels, by their stack ids in the service's symbol table.
-    fn order_samples(&mut self, frame: &ProfileFrame, group: &LabelledSampleRange) {
+    fn order_samples(&mut self, frame: &ProfileFrame, group: &SameLabelSampleRange) {
         self.order.clear();
         let samples = group.samples_start..group.samples_end;
         let stack = |sample: u32| self.stacks[frame.sample_stacks[sample as usize] as usize];

@@ -3,13 +3,13 @@
 //! The bytes are varints. The first is the greatest common divisor of the values. Then each sample has the difference from the previous
 //! stack id, and its value divided by that divisor. This works well because the values of a CPU profile are small multiples of its period.
 
-use flamelake_model::common_divisor;
+use flamelake_model::greatest_common_divisor;
 use flamelake_model::varint::VarintWriter;
 use flamelake_pprof::reader::ProtobufReader;
 
 /// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
-    let unit = common_divisor(values.iter().copied());
+    let unit = greatest_common_divisor(values.iter().copied());
     // Divide a value by the common divisor `unit`. Division is slow, so skip it in the two most common cases.
     let in_units = |value: i64| match value {
         _ if unit == 1 => value,

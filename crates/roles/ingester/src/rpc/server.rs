@@ -26,7 +26,7 @@ impl std::fmt::Debug for IngesterRpcHandler {
     }
 }
 
-/// Builds the ingester's gRPC service for `flamelake_rpc::PortRoutes::with_grpc_service`. It refuses messages larger than
+/// Builds the ingester's gRPC service for `flamelake_rpc::RouterBuilder::with_grpc_service`. It refuses messages larger than
 /// `message_bytes_max`.
 pub fn ingester_grpc_service(
     ingester: Arc<dyn IngesterApi>,
@@ -49,7 +49,7 @@ fn parse_tenant(text: &str) -> Result<TenantId, Status> {
 #[tonic::async_trait]
 impl IngesterService for IngesterRpcHandler {
     async fn append(&self, request: Request<v1::AppendRequest>) -> Result<Response<v1::AppendResponse>, Status> {
-        let peer::PeerRequest { message: request, timeout } = peer::accept_peer_request(request)?;
+        let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
         let request = AppendRequest::new(parse_tenant(&request.tenant)?, request.frames);
         let outcomes = peer::with_deadline(timeout, self.ingester.append(request)).await?;
         Ok(Response::new(v1::AppendResponse { outcomes: outcomes.into_iter().map(outcome).collect() }))
@@ -58,7 +58,7 @@ impl IngesterService for IngesterRpcHandler {
     type QueryStream = Pin<Box<dyn Stream<Item = Result<AnswerChunk, Status>> + Send>>;
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
-        let peer::PeerRequest { message: request, timeout } = peer::accept_peer_request(request)?;
+        let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
         let request = IngesterQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query(request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
@@ -72,7 +72,7 @@ impl IngesterService for IngesterRpcHandler {
 
     async fn query_for(&self, request: Request<v1::QueryForRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let peer::PeerRequest { message: v1::QueryForRequest { ingester, query }, timeout } =
-            peer::accept_peer_request(request)?;
+            peer::unpack_peer_request(request)?;
         let request = IngesterQuery::try_from(query.unwrap_or_default()).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.ingester.query_for(&ingester, request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
@@ -83,14 +83,14 @@ impl IngesterService for IngesterRpcHandler {
     }
 
     async fn flush(&self, request: Request<v1::FlushRequest>) -> Result<Response<v1::FlushResponse>, Status> {
-        let peer::PeerRequest { message: request, timeout } = peer::accept_peer_request(request)?;
+        let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
         let tenant = if request.tenant.is_empty() { None } else { Some(parse_tenant(&request.tenant)?) };
         peer::with_deadline(timeout, self.ingester.flush(tenant)).await?;
         Ok(Response::new(v1::FlushResponse {}))
     }
 
     async fn purge_log(&self, request: Request<v1::PurgeLogRequest>) -> Result<Response<v1::PurgeLogResponse>, Status> {
-        let timeout = peer::accept_peer_request(request)?.timeout;
+        let timeout = peer::unpack_peer_request(request)?.timeout;
         peer::with_deadline(timeout, self.ingester.purge_log()).await?;
         Ok(Response::new(v1::PurgeLogResponse {}))
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, FlushedLogPosition, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery,
-    IngesterQueryApi as _,
+    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
@@ -16,7 +16,7 @@ use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery,
+    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery,
     PartialResult, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::selector::Selector;
@@ -24,7 +24,7 @@ use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_query_engine::execute;
+use flamelake_query_engine::execute_query;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
 use prometheus::Registry;
@@ -108,14 +108,14 @@ impl World {
         let watermarks = state
             .covered
             .iter()
-            .map(|(log, through)| FlushedLogPosition { log: log.clone(), through: *through })
+            .map(|(log, through)| WalFlushWatermark { log: log.clone(), through: *through })
             .collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
         let mut parts = vec![self.ingester().query(request).await.unwrap().result];
         for ulid in state.blocks.keys() {
             let reader = BlockReader::open(self.bucket.clone(), &tenant(), *ulid).await.unwrap();
-            parts.push(execute(&reader, query).await.unwrap().result);
+            parts.push(execute_query(&reader, query).await.unwrap().result);
         }
         parts
     }
@@ -158,7 +158,7 @@ fn expected(frames: &[ProfileFrame]) -> BTreeMap<String, i64> {
     for frame in frames {
         for (sample, stack) in frame.sample_stacks.iter().enumerate() {
             let names: Vec<&str> = frame
-                .stack(*stack)
+                .locations_of_stack(*stack)
                 .iter()
                 .rev()
                 .flat_map(|location| frame.location_lines(&frame.locations[*location as usize]).iter().rev())
@@ -231,7 +231,7 @@ async fn check_functions(world: &World, want: &Tree) {
         functions.entry(names[names.len() - 1].to_owned()).or_default().0 += value;
     }
     let sums = all.functions.iter().map(|series| {
-        let sum = |of: fn(&FunctionPoint) -> i64| series.points.iter().map(of).sum::<i64>();
+        let sum = |of: fn(&FunctionSeriesPoint) -> i64| series.points.iter().map(of).sum::<i64>();
         (series.function.clone(), (sum(|point| point.self_value), sum(|point| point.total)))
     });
     assert_eq!(sums.collect::<BTreeMap<_, _>>(), functions);

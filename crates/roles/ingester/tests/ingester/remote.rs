@@ -22,7 +22,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::peer::{PeerChannels, PeerConfig};
-use flamelake_rpc::{PortRoutes, Server, ServerConfig, ServerMetrics, TenancyMode};
+use flamelake_rpc::{RouterBuilder, Server, ServerConfig, ServerMetrics, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::{ProfileFrameBuilder, free_port};
 use prometheus::Registry;
@@ -50,7 +50,7 @@ async fn serve(ingester: Arc<dyn IngesterApi>) -> SocketAddr {
     let config = ServerConfig::default();
     let server = Server::bind("127.0.0.1:0", config.clone(), metrics.clone()).await.unwrap();
     let address = server.local_addr();
-    let app = PortRoutes::new()
+    let app = RouterBuilder::new()
         .with_grpc_service(ingester_grpc_service(ingester, 64 << 20))
         .build(&config, TenancyMode::Single, &metrics)
         .unwrap();

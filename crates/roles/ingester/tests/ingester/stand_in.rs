@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, FlushedLogPosition, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery,
-    IngesterQueryApi as _,
+    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    WalFlushWatermark,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
@@ -74,7 +74,7 @@ impl Process {
         let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range };
         let query = PartialQuery::LabelValues { selection, name: "service_name".to_owned() };
         let state = self.catalog.load(&tenant()).await.unwrap();
-        let mark = |(log, through): (&String, &u64)| FlushedLogPosition { log: log.clone(), through: *through };
+        let mark = |(log, through): (&String, &u64)| WalFlushWatermark { log: log.clone(), through: *through };
         let watermarks = state.covered.iter().map(mark).collect();
         IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query }
     }

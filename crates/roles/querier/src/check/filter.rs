@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_model::query::{GoPgoOptions, PartialQuery, SampleFilter};
-use flamelake_model::sample_ids::SampleIdLabel;
+use flamelake_model::sample_ids::CorrelationIdLabel;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ProfileId, StatusError};
@@ -72,9 +72,9 @@ pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError
     for matcher in query.selection().selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
         let name = matcher.name();
         let value = matcher.value();
-        let (label, digits, field) = match SampleIdLabel::from_name(name.as_bytes()) {
-            Some(label @ SampleIdLabel::Span) => (label, 16, "span_selector"),
-            Some(label @ SampleIdLabel::Trace) => (label, 32, "trace_id_selector"),
+        let (label, digits, field) = match CorrelationIdLabel::from_name(name.as_bytes()) {
+            Some(label @ CorrelationIdLabel::Span) => (label, 16, "span_selector"),
+            Some(label @ CorrelationIdLabel::Trace) => (label, 32, "trace_id_selector"),
             _ => continue,
         };
         if !value.is_empty() && label.parse(value.as_bytes()).is_none() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::compare::{
-    ApplicationFunctions, ComparisonTable, ProcessCost, ProfileSetCosts, TimeSliceOrProcess,
+    ApplicationFunctions, ComparisonRowScope, ComparisonSide, ComparisonTable, ProcessCost,
 };
 use flamelake_analysis::joined_report::join_consecutive_reports;
 use flamelake_analysis::reading::{
@@ -15,7 +15,7 @@ use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::query::SampleFilter;
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::top_k::CallTreeSet;
@@ -144,24 +144,25 @@ impl<'a> SideReader<'a> {
         self.value += total.value * weight;
         // The totals that were just read are those of whole profiles. A stack filter or a selector on spans keeps only a part of each
         // profile.
-        let names_ids = self.selector.matchers().iter().any(|matcher| SampleIdMatcher::new(matcher).is_some());
-        self.drops_stacks = query.filter.drops_stacks();
+        let names_ids = self.selector.matchers().iter().any(|matcher| CorrelationIdMatcher::new(matcher).is_some());
+        self.drops_stacks = query.filter.may_drop_stacks();
         self.is_part = names_ids || self.drops_stacks;
         self.add_processes(&readings, &total);
         let times = (query.selection.range.start().0, query.selection.range.end().0);
         let mut report = AggregatedProfileReport::new(vec![id], profile_type.sample_unit, times, total);
-        report.notes = [readings.notes(), notes].concat();
+        report.notes = [readings.caveats(), notes].concat();
         Ok(Some(report))
     }
 
     fn add_processes(&mut self, readings: &AggregatedProfileValues, total: &AggregatedProfileValue) {
         let is_rate = total.measure == AggregationMethod::Rate;
-        let cost = |period: &ConsecutivePushes| if is_rate { period.extrapolated_sum() } else { period.sum as f64 };
+        let cost =
+            |period: &ConsecutivePushes| if is_rate { period.sum_extrapolated_over_gaps() } else { period.sum as f64 };
         let level = |period: &ConsecutivePushes| match is_rate {
             true => (period.duration_ns > 0).then(|| period.sum as f64 / period.duration_ns as f64),
             false => Some(period.sum as f64 / period.pushes.max(1) as f64),
         };
-        for process in readings.processes() {
+        for process in readings.push_histories() {
             let fingerprint = fingerprint_process(&process.labels);
             let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
             let known = self.processes.entry(fingerprint).or_insert_with(new);
@@ -184,9 +185,9 @@ impl<'a> SideReader<'a> {
 
     /// Reads the complete call trees of the baseline or the candidate. Each set of trees comes with a weight: multiply its values by that
     /// weight before adding up the sets. Also returns the total cost and the cost per process, which `read_coverage` has read earlier.
-    pub(super) async fn read_whole(&mut self) -> Result<(ProfileSetCosts, Vec<(CallTreeSet, f64)>), StatusError> {
+    pub(super) async fn read_whole(&mut self) -> Result<(ComparisonSide, Vec<(CallTreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
-        let mut side = ProfileSetCosts { reading: self.reading.clone(), processes, ..ProfileSetCosts::default() };
+        let mut side = ComparisonSide { reading: self.reading.clone(), processes, ..ComparisonSide::default() };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
         // The comparison merges the call paths of these trees into one table, which needs as much memory as the trees themselves. Reserve
@@ -231,7 +232,7 @@ impl<'a> SideReader<'a> {
     pub(super) async fn read_slices(
         &mut self,
         table: ComparisonTable,
-        row: TimeSliceOrProcess,
+        row: ComparisonRowScope,
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
@@ -250,7 +251,7 @@ impl<'a> SideReader<'a> {
     pub(super) async fn read_processes(
         &mut self,
         table: ComparisonTable,
-        row: TimeSliceOrProcess,
+        row: ComparisonRowScope,
         chosen: BTreeSet<u64>,
     ) -> Result<ComparisonTable, StatusError> {
         let mut rows = Vec::new();
@@ -272,11 +273,13 @@ impl<'a> SideReader<'a> {
     async fn add_rows(
         &mut self,
         mut table: ComparisonTable,
-        row: TimeSliceOrProcess,
+        row: ComparisonRowScope,
         rows: &[(ResolvedSelection<'_>, i64)],
     ) -> Result<ComparisonTable, StatusError> {
         self.charge.resize_to_bytes(0).await;
-        for some in rows.chunks(if QueryMemoryAccount::current().should_save_memory() { 1 } else { ROWS_AT_ONCE }) {
+        for some in
+            rows.chunks(if QueryMemoryAccount::current().should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE })
+        {
             let read = try_join_all(some.iter().map(|(selection, _)| selection.tree_sets())).await?;
             let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
             table = run_blocking(move || {

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForQueries,
+    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator,
 };
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
@@ -84,13 +84,13 @@ struct Fakes {
 }
 
 impl Fakes {
-    fn member(fake: &Arc<Fake>) -> ClusterMemberHandle<dyn IngesterQueryApi> {
-        ClusterMemberHandle { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
+    fn member(fake: &Arc<Fake>) -> NamedMemberClient<dyn IngesterQueryApi> {
+        NamedMemberClient { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
     }
 }
 
 #[async_trait]
-impl IngestersForQueries for Fakes {
+impl QueryIngesterLocator for Fakes {
     fn all(&self) -> IngesterMembershipSnapshot {
         IngesterMembershipSnapshot {
             epoch: 1,
@@ -103,7 +103,7 @@ impl IngestersForQueries for Fakes {
         Ok(())
     }
 
-    fn stand_ins(&self, _: &str) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, _: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
         self.ingesters.iter().skip(1).map(Self::member).collect()
     }
 

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, IngestersForQueries,
-    SoleIngester, StoreGatewayQuery,
+    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator,
+    StandaloneIngester, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{
-    FUNCTION_OCCURRENCES_MAX, FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult,
+    FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult,
 };
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, TimeSpan};
@@ -160,7 +160,7 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
-        ingesters: Arc::new(SoleIngester(ClusterMemberHandle {
+        ingesters: Arc::new(StandaloneIngester(NamedMemberClient {
             name: "one".to_owned(),
             api: Arc::clone(ingesters) as Arc<dyn IngesterQueryApi>,
         })),
@@ -307,10 +307,10 @@ impl IngesterQueryApi for EpochReporter {
 }
 
 #[async_trait]
-impl IngestersForQueries for AdvancingRing {
+impl QueryIngesterLocator for AdvancingRing {
     fn all(&self) -> IngesterMembershipSnapshot {
         let api: Arc<dyn IngesterQueryApi> = Arc::new(EpochReporter(Arc::clone(&self.side), self.noted));
-        let members = vec![ClusterMemberHandle { name: "one".to_owned(), api }];
+        let members = vec![NamedMemberClient { name: "one".to_owned(), api }];
         IngesterMembershipSnapshot {
             epoch: self.known.load(Ordering::Relaxed) as u64,
             members,
@@ -368,7 +368,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-        ingesters: Arc::new(SoleIngester(ClusterMemberHandle {
+        ingesters: Arc::new(StandaloneIngester(NamedMemberClient {
             name: "one".to_owned(),
             api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
         })),
@@ -438,7 +438,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-            ingesters: Arc::new(SoleIngester(ClusterMemberHandle { name: "one".to_owned(), api: ingester })),
+            ingesters: Arc::new(StandaloneIngester(NamedMemberClient { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),
@@ -447,7 +447,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         };
         fan_out.query(&TenantId::parse_list("t").unwrap(), &query, &CorrectionsByTenant::new(), 0).await
     };
-    for (services, fits) in [(FUNCTION_OCCURRENCES_MAX, true), (FUNCTION_OCCURRENCES_MAX + 1, false)] {
+    for (services, fits) in [(FUNCTION_SEARCH_MATCHES_MAX, true), (FUNCTION_SEARCH_MATCHES_MAX + 1, false)] {
         for recent in [0, services / 2, services] {
             match ask(0..recent, recent..services).await {
                 Ok(answer) => {

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionPoint, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult,
+    AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult,
     FunctionTimeSeries, SelfOrTotal,
 };
 
@@ -46,10 +46,10 @@ impl Querier {
     ) -> Result<Option<TopFunctions>, StatusError> {
         let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
         let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
-        let query = query.with_buckets_clipped_to_range();
+        let query = query.clipped_to_time_range();
         let grid = Grid::for_query(&query)?;
         let sums =
-            self.read_unweighted_series(caller, query.with_all_buckets_merged(), SelfValueOwner::Innermost).await?;
+            self.read_unweighted_series(caller, query.with_time_steps_merged(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
@@ -64,7 +64,7 @@ impl Querier {
 
 /// Keeps the `limit` functions with the highest sums. Ties are ordered by group and name.
 fn costliest(mut functions: Vec<FunctionTimeSeries>, by: SelfOrTotal, limit: usize) -> Vec<FunctionTimeSeries> {
-    let value = |point: &FunctionPoint| i128::from(by.value_at(point));
+    let value = |point: &FunctionSeriesPoint| i128::from(by.value_at(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
     functions.truncate(limit);
     // Free the unused capacity, because the list stays in memory during the second query and is not charged to the memory budget.
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     fn series(group: &str, function: &str, self_value: i64, total: i64) -> FunctionTimeSeries {
-        let points = vec![FunctionPoint { timestamp: TimestampMs(1), self_value, total }];
+        let points = vec![FunctionSeriesPoint { timestamp: TimestampMs(1), self_value, total }];
         FunctionTimeSeries { group: vec![Some(group.to_owned())], function: function.to_owned(), points }
     }
 

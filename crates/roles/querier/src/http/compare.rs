@@ -8,7 +8,7 @@ use axum::response::{IntoResponse as _, Response};
 use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::compare::{CompareRequest, ComparisonSelection, TimestampOrTimeExpression};
+use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimestampOrTimeExpression};
 use http::{HeaderMap, header};
 
 use super::time;
@@ -54,7 +54,7 @@ pub(super) async fn compare(
     let work = querier.compare(&caller, [&baseline, &candidate], options);
     let mut found = Box::pin(querier.run(&caller, "compare", work)).await?;
     // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
-    if found.value.blames_garbage_collection() {
+    if found.value.is_garbage_collection_regression() {
         let [before, after] = [baseline, candidate].map(|ranges| {
             Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
         });
@@ -117,7 +117,7 @@ fn check_options(request: &CompareRequest) -> Result<ProfileComparisonOptions, S
 /// Builds one query input per time range of the baseline or the candidate. `name` says which of the two it is, for error messages.
 fn list_inputs(
     request: &CompareRequest,
-    side: &ComparisonSelection,
+    side: &ComparisonSideRequest,
     name: &str,
     now: TimestampMs,
 ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
@@ -199,7 +199,7 @@ mod tests {
             };
             let from = TimestampOrTimeExpression::Number(1);
             let until = Some(TimestampOrTimeExpression::Number(2));
-            let side = ComparisonSelection {
+            let side = ComparisonSideRequest {
                 query: String::new(),
                 profile_type: None,
                 from,
@@ -228,7 +228,7 @@ mod tests {
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
         let from = TimestampOrTimeExpression::Text("soon".to_owned());
         let side =
-            ComparisonSelection { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
+            ComparisonSideRequest { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
         let error = list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
-use flamelake_model::function_series::{FunctionPoint, FunctionSeriesResult, SelfOrTotal};
+use flamelake_model::function_series::{FunctionSeriesPoint, FunctionSeriesResult, SelfOrTotal};
 use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use flamelake_wire::functions::{FunctionOccurrenceInService, FunctionSearchMatch, FunctionSearchResponse};
@@ -80,14 +80,14 @@ fn name(params: &FunctionSearchParameters) -> Result<NameInput, StatusError> {
 struct Shares {
     grid: Grid,
     totals: HashMap<String, Vec<i64>>,
-    functions: HashMap<String, HashMap<String, Vec<FunctionPoint>>>,
+    functions: HashMap<String, HashMap<String, Vec<FunctionSeriesPoint>>>,
 }
 
 impl Shares {
     /// Indexes the total costs and the function costs in `series` by service. `series` must be grouped by service name.
     fn of(grid: Grid, series: FunctionSeriesResult) -> Self {
         let service = |group: Vec<Option<String>>| group.into_iter().next().flatten().unwrap_or_default();
-        let mut functions: HashMap<String, HashMap<String, Vec<FunctionPoint>>> = HashMap::new();
+        let mut functions: HashMap<String, HashMap<String, Vec<FunctionSeriesPoint>>> = HashMap::new();
         for one in series.functions {
             functions.entry(service(one.group)).or_default().insert(one.function, one.points);
         }
@@ -122,10 +122,10 @@ async fn shares(
         group_by: vec![label_name::SERVICE_NAME.to_owned()],
         step,
         filter: SampleFilterInput::default(),
-        functions: FunctionsInput::Names(index.functions().keys().cloned().collect()),
+        functions: FunctionsInput::Names(index.occurrences_by_function().keys().cloned().collect()),
     };
     let Some(query) = querier.check_functions(caller, &asked).await? else { return Ok(Default::default()) };
-    let query = query.with_buckets_clipped_to_range();
+    let query = query.clipped_to_time_range();
     let grid = Grid::for_query(&query)?;
     grid.check(index.count_occurrences())?;
     let series = querier.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await?;
@@ -142,7 +142,7 @@ fn document(index: &FunctionSearchResult, shares: Option<&Shares>) -> FunctionSe
         own: shares.map(|shares| shares.line(service, name, SelfOrTotal::Own)),
         total: shares.map(|shares| shares.line(service, name, SelfOrTotal::Total)),
     };
-    let functions = index.functions().iter().map(|(name, places)| FunctionSearchMatch {
+    let functions = index.occurrences_by_function().iter().map(|(name, places)| FunctionSearchMatch {
         name: name.clone(),
         services: places.iter().map(|(at, place)| service(name, at, place)).collect(),
     });

@@ -8,7 +8,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_api::google::v1::{Label, Profile};
 use flamelake_model::HOUR_MS;
-use flamelake_pprof::FUNCTION_NAME_OF_LABEL_PLACEHOLDER;
+use flamelake_pprof::LABEL_MARKER_FUNCTION_NAME;
 use flamelake_rpc::HttpError;
 use http::{HeaderMap, header};
 use prost::Message as _;
@@ -50,7 +50,7 @@ pub(super) async fn respond(
 /// Restores the labels of samples. During the merge, each label is encoded as a synthetic frame at the root of the stack; this replaces
 /// those frames with pprof labels.
 fn with_labels(mut profile: Profile) -> Profile {
-    let Some(mark) = profile.string_table.iter().position(|text| text == FUNCTION_NAME_OF_LABEL_PLACEHOLDER) else {
+    let Some(mark) = profile.string_table.iter().position(|text| text == LABEL_MARKER_FUNCTION_NAME) else {
         return profile;
     };
     let marks = profile.function.extract_if(.., |function| function.name == mark as i64);

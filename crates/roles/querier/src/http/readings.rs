@@ -8,7 +8,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
-use flamelake_wire::parameters::{OptionalReportPart, ProfileReportParameters};
+use flamelake_wire::parameters::{ProfileReportParameters, ProfileReportSection};
 use http::HeaderMap;
 use serde::Deserialize as _;
 use serde::de::value::{Error as ValueError, StrDeserializer};
@@ -97,14 +97,14 @@ fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError
     })
 }
 
-fn parts(lists: &[String]) -> Result<Vec<OptionalReportPart>, StatusError> {
+fn parts(lists: &[String]) -> Result<Vec<ProfileReportSection>, StatusError> {
     let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
     let invalid = |error: ValueError| {
         StatusError::invalid_argument(format!(
             "the parameter `include` names a part of the report that does not exist: {error}"
         ))
     };
-    names.map(|name| OptionalReportPart::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
+    names.map(|name| ProfileReportSection::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
 }
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Option<T>, StatusError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, SoleIngester, StoreGatewayApi, StoreGatewayQuery,
+    IngesterQuery, IngesterQueryApi, NamedMemberClient, StandaloneIngester, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
@@ -108,7 +108,7 @@ fn querier() -> Querier {
     };
     Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(SoleIngester(ClusterMemberHandle {
+        Arc::new(StandaloneIngester(NamedMemberClient {
             name: "one".to_owned(),
             api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi>,
         })),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
+    IngesterQuery, IngesterQueryApi, NamedMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
 };
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
@@ -55,8 +55,8 @@ impl StoreGatewayApi for Fake {
 struct Members(Vec<Arc<Fake>>);
 
 impl Members {
-    fn ingesters(&self) -> Vec<ClusterMemberHandle<dyn IngesterQueryApi>> {
-        let member = |fake: &Arc<Fake>| ClusterMemberHandle {
+    fn ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
+        let member = |fake: &Arc<Fake>| NamedMemberClient {
             name: fake.name.to_owned(),
             api: Arc::clone(fake) as Arc<dyn IngesterQueryApi>,
         };
@@ -66,8 +66,8 @@ impl Members {
 
 /// Store-gateway `n` owns block `n`, and the following ones are its fallbacks.
 impl StoreGatewayLocator for Members {
-    fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
-        let member = |fake: &Arc<Fake>| ClusterMemberHandle {
+    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
+        let member = |fake: &Arc<Fake>| NamedMemberClient {
             name: fake.name.to_owned(),
             api: Arc::clone(fake) as Arc<dyn StoreGatewayApi>,
         };
@@ -180,7 +180,7 @@ struct LateGateways(std::sync::OnceLock<Arc<Members>>);
 
 #[async_trait]
 impl StoreGatewayLocator for LateGateways {
-    fn for_block(&self, block: &str) -> Vec<ClusterMemberHandle<dyn StoreGatewayApi>> {
+    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
         self.0.get().map_or_else(Vec::new, |members| members.for_block(block))
     }
 
@@ -214,7 +214,7 @@ async fn only_marked_ingesters_and_those_without_marks_are_asked() {
 
 #[test]
 fn an_ingester_gets_only_its_own_watermarks() {
-    let mark = |log: &str| flamelake_api::roles::FlushedLogPosition { log: log.to_owned(), through: 1 };
+    let mark = |log: &str| flamelake_api::roles::WalFlushWatermark { log: log.to_owned(), through: 1 };
     let watermarks = vec![mark("i1/a"), mark("i1/b"), mark("i10/a"), mark("i2/a")];
     let request = IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks, query: query() };
     assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);

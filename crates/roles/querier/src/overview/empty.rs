@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 
 use flamelake_analysis::kind::{
-    MeasurementKind, group_types_by_measurement, most_common_profile_type, resolve_profile_types,
+    ProfileTypeGroup, group_equivalent_profile_types, most_common_profile_type, resolve_profile_types,
 };
 use flamelake_analysis::overview::request_id::TraceOrSpanId;
-use flamelake_analysis::overview::topic::{
-    ServiceOverviewTopic, list_overview_measurement_kinds, measurement_display_name,
-};
+use flamelake_analysis::overview::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
 use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink, SuggestedQuery};
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
@@ -57,7 +55,7 @@ impl Querier {
             return Ok(EmptyResultReason::default());
         }
         let Ok(types) = resolve_profile_types(name, &all_types) else { return Ok(EmptyResultReason::default()) };
-        let kind = group_types_by_measurement(&all_types)
+        let kind = group_equivalent_profile_types(&all_types)
             .into_iter()
             .find(|kind| kind.types.iter().any(|id| types.contains(id)));
         let Some(kind) = kind else { return Box::pin(self.explain_type(caller, name, &selection)).await };
@@ -100,16 +98,16 @@ impl Querier {
     ) -> Result<EmptyResultReason, StatusError> {
         let (sources, missing) = self.list_sources(caller, selection).await?;
         let id = if is_full_profile_type_id(name) { name } else { most_common_profile_type(name) };
-        let wanted = group_types_by_measurement(&[id.to_owned()]).remove(0);
+        let wanted = group_equivalent_profile_types(&[id.to_owned()]).remove(0);
         // Check whether `name` is a known profile type. `wanted` comes from `most_common_profile_type`, which returns the CPU type for any
         // unknown name. So if `wanted` is the CPU type, `name` is known only if it is `cpu` or a full profile type id.
         let is_known = is_full_profile_type_id(name) || wanted.name != "cpu" || name == "cpu";
         let mut text = format!(
             "There are no {} profiles in this range.",
-            measurement_display_name(if is_known { &wanted.name } else { name })
+            profile_kind_title(if is_known { &wanted.name } else { name })
         );
         if let Some(advice) =
-            missing.iter().find(|kind| is_known && kind.topic == ServiceOverviewTopic::from_measurement_kind(&wanted))
+            missing.iter().find(|kind| is_known && kind.topic == ProfileCategory::from_type_group(&wanted))
         {
             text.clone_from(&advice.text);
         }
@@ -134,7 +132,7 @@ impl Querier {
         matching: &[String],
     ) -> Result<EmptyResultReason, StatusError> {
         let kind = &source.kind.name;
-        let title = measurement_display_name(kind);
+        let title = profile_kind_title(kind);
         let whole = widen_to_service(selection);
         let mut found = EmptyResultReason {
             reason: "no_match".to_owned(),
@@ -158,10 +156,10 @@ impl Querier {
                 break;
             }
         }
-        let with_filter = |other: &MeasurementKind| {
-            offer(format!("Show {} with this filter", measurement_display_name(&other.name)), &other.name, selection)
+        let with_filter = |other: &ProfileTypeGroup| {
+            offer(format!("Show {} with this filter", profile_kind_title(&other.name)), &other.name, selection)
         };
-        found.steps.extend(list_overview_measurement_kinds(matching).iter().take(OFFERS_MAX).map(with_filter));
+        found.steps.extend(group_types_for_overview(matching).iter().take(OFFERS_MAX).map(with_filter));
         Ok(found)
     }
 
@@ -171,7 +169,7 @@ impl Querier {
         &self,
         caller: &Caller,
         id: &TraceOrSpanId,
-        kind: &MeasurementKind,
+        kind: &ProfileTypeGroup,
         selection: &ProfileSelectionCriteria,
     ) -> Result<EmptyResultReason, StatusError> {
         let range = (selection.range.start().0, selection.range.end().0);
@@ -185,7 +183,7 @@ impl Querier {
             return Ok(EmptyResultReason::default());
         }
         let mut text =
-            format!("This request has no {} samples here. {}", measurement_display_name(&kind.name), trace.summary);
+            format!("This request has no {} samples here. {}", profile_kind_title(&kind.name), trace.summary);
         if trace.parts.is_empty() {
             trace = Box::pin(self.find_trace(caller, id, &selection.selector.to_string(), range)).await?;
             text.clone_from(&trace.summary);
@@ -202,11 +200,7 @@ impl Querier {
             to: lead.to,
         });
         let mut steps = Vec::from_iter(parts.chain(waits).take(OFFERS_MAX));
-        steps.push(offer(
-            format!("Show {} of all requests", measurement_display_name(&kind.name)),
-            &kind.name,
-            selection,
-        ));
+        steps.push(offer(format!("Show {} of all requests", profile_kind_title(&kind.name)), &kind.name, selection));
         Ok(EmptyResultReason { reason: "no_samples".to_owned(), text, steps })
     }
 }

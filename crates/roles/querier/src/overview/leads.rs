@@ -2,11 +2,9 @@
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::level::SteadyGrowth;
-use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_change};
-use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_HANDLERS_FILTER, ServiceOverviewTopic, is_lock_wait_measurement,
-};
-use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, MeasurementOverview, ProfileQueryLink};
+use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_absolute_change};
+use flamelake_analysis::overview::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
+use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, ProfileQueryLink, ProfileTypeOverview};
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{MINUTE_MS, StatusError};
@@ -62,11 +60,11 @@ fn lead(
 pub(super) async fn explain_change(
     source: &KindProfiles<'_>,
     usual: &KindProfiles<'_>,
-    overview: &MeasurementOverview,
+    overview: &ProfileTypeOverview,
     points: &[(i64, f64)],
     pod_label: Option<&str>,
 ) -> Result<Option<InvestigationHint>, StatusError> {
-    let MeasurementOverview { title, total, deviations, .. } = overview;
+    let ProfileTypeOverview { title, total, deviations, .. } = overview;
     let format = |value: f64| format_aggregated_value(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
     if let Some(SteadyGrowth { start_level: first, end_level: last }) =
@@ -104,11 +102,11 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
     };
-    let least = min_reportable_change("seconds/s");
+    let least = min_reportable_absolute_change("seconds/s");
     let mut waits = Vec::new();
-    for (source, measured) in kinds.iter().filter(|(source, _)| {
-        ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
-    }) {
+    for (source, measured) in
+        kinds.iter().filter(|(source, _)| ProfileCategory::from_type_group(&source.kind) == ProfileCategory::Waiting)
+    {
         let is_in_requests = measured.stacks == OWN_CODE_IN_HANDLERS_FILTER;
         if !is_in_requests && !is_lock_wait_measurement(&source.kind.name)
             || measured.totals.total().measure != AggregationMethod::Rate

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::kind::MeasurementKind;
+use flamelake_analysis::kind::ProfileTypeGroup;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing_profile_kinds};
 use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_HANDLERS_FILTER, ServiceOverviewTopic, includes_idle_thread_time, list_overview_measurement_kinds,
-    measurement_display_name,
+    OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
+    profile_kind_title,
 };
 use flamelake_analysis::overview::{FunctionWithHottestLine, MissingProfileKind, ProfileQueryLink};
 use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
@@ -15,7 +15,7 @@ use flamelake_analysis::report::LabelGroupRow;
 use flamelake_analysis::totals::{FilteredProfileAggregates, IncludedSamples};
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
@@ -37,7 +37,7 @@ const FUNCTIONS_MAX: usize = 500;
 pub(super) struct KindProfiles<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
-    pub(super) kind: MeasurementKind,
+    pub(super) kind: ProfileTypeGroup,
     /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
     /// request's matchers and time range, which are in the field `selection`.
     typed: Vec<ProfileSelectionCriteria>,
@@ -131,9 +131,9 @@ impl Querier {
         let query = PartialQuery::Series { selection: whole, label_names };
         let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
-        let kinds = list_overview_measurement_kinds(&Vec::from_iter(types.into_iter().map(str::to_owned)));
+        let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
         let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
-        let topics = Vec::from_iter(kinds.iter().map(ServiceOverviewTopic::from_measurement_kind));
+        let topics = Vec::from_iter(kinds.iter().map(ProfileCategory::from_type_group));
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
         let missing = service.map(|service| list_missing_profile_kinds(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
@@ -148,7 +148,7 @@ impl Querier {
     pub(super) async fn open_source<'a>(
         &'a self,
         caller: &'a Caller,
-        kind: MeasurementKind,
+        kind: ProfileTypeGroup,
         selection: &ProfileSelectionCriteria,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
@@ -161,7 +161,7 @@ impl Querier {
         let is_absent = |matcher: &Matcher| {
             !label_names.contains(matcher.name())
                 && !matcher.matches_value("")
-                && SampleIdMatcher::new(matcher).is_none()
+                && CorrelationIdMatcher::new(matcher).is_none()
         };
         let absent = selection.selector.matchers().iter().filter(|matcher| is_absent(matcher));
         let absent_labels = absent.map(|matcher| matcher.name().to_owned()).collect();
@@ -211,7 +211,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     pub(super) fn title(&self) -> String {
-        let title = measurement_display_name(&self.kind.name);
+        let title = profile_kind_title(&self.kind.name);
         match self.stacks.as_str() {
             "" => title.to_owned(),
             OWN_CODE_IN_HANDLERS_FILTER => format!("{title} in requests"),
@@ -300,7 +300,7 @@ impl<'a> KindProfiles<'a> {
     ) -> Result<(ResolvedSelection<'a>, FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
         let stacks = StackFilter::parse(&self.stacks)?;
         let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
-        let detail = if filter.drops_stacks() { Detail::Samples } else { detail };
+        let detail = if filter.may_drop_stacks() { Detail::Samples } else { detail };
         let step_ms = (2 * TimeSteps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS);
         let group_by = Vec::from_iter(group_by.map(str::to_owned));
         let selection = self.selection.clone();
@@ -308,7 +308,7 @@ impl<'a> KindProfiles<'a> {
         let selections = self.selections();
         let resolve = ResolvedSelection::resolve(self.querier, self.caller, &selections, &query, Some(step_ms), detail);
         let (weighted, readings) = Box::pin(resolve).await?;
-        let (samples, charges) = if query.filter.drops_stacks() && readings.total().profiles > 0 {
+        let (samples, charges) = if query.filter.may_drop_stacks() && readings.total().profiles > 0 {
             weighted.read_filtered_stacks(None, &query.group_by, Some(readings.time_steps())).await?
         } else {
             (IncludedSamples::All, Vec::new())

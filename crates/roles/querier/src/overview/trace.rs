@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::amount::{format_aggregated_value, format_count_with_noun};
 use flamelake_analysis::overview::request_id::TraceOrSpanId;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ServiceOverviewTopic};
-use flamelake_analysis::overview::{TraceReport, TraceSamplesInService};
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory};
+use flamelake_analysis::overview::{ServiceTraceSummary, TraceReport};
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
@@ -73,8 +73,8 @@ impl Querier {
         let mut found = Vec::new();
         for source in sources.iter().filter(|it| {
             matches!(
-                ServiceOverviewTopic::from_measurement_kind(&it.kind),
-                ServiceOverviewTopic::Cpu | ServiceOverviewTopic::Waiting | ServiceOverviewTopic::Goroutines
+                ProfileCategory::from_type_group(&it.kind),
+                ProfileCategory::Cpu | ProfileCategory::Waiting | ProfileCategory::Goroutines
             )
         }) {
             let source = source.with_label(label, value);
@@ -85,9 +85,7 @@ impl Querier {
             found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
         }
         let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
-        found.sort_by_key(|(source, _, dots)| {
-            (ServiceOverviewTopic::from_measurement_kind(&source.kind), Reverse(sum_of(dots)))
-        });
+        found.sort_by_key(|(source, _, dots)| (ProfileCategory::from_type_group(&source.kind), Reverse(sum_of(dots))));
         if found.len() > PARTS_MAX {
             report.notes.push(QueryResultCaveat::new(
                 "parts_left_out",
@@ -96,7 +94,7 @@ impl Querier {
         }
         let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
         if let Some((first, ..)) = found.first() {
-            let mostly = if ServiceOverviewTopic::from_measurement_kind(&first.kind) == ServiceOverviewTopic::Cpu {
+            let mostly = if ProfileCategory::from_type_group(&first.kind) == ProfileCategory::Cpu {
                 ""
             } else {
                 ", but no CPU time"
@@ -130,7 +128,7 @@ impl Querier {
             to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
             let pod = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY)
                 .find_map(|name| Some((name, largest.labels.get(name)?)));
-            report.parts.push(TraceSamplesInService {
+            report.parts.push(ServiceTraceSummary {
                 title: source.title(),
                 endpoint: ENDPOINT_LABELS
                     .iter()
@@ -183,9 +181,11 @@ impl Querier {
         let mut services: BTreeSet<String> = self.execute(caller, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();
-            let waiting = Vec::from_iter(sources.iter().filter(|source| {
-                ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
-            }));
+            let waiting = Vec::from_iter(
+                sources
+                    .iter()
+                    .filter(|source| ProfileCategory::from_type_group(&source.kind) == ProfileCategory::Waiting),
+            );
             for source in &waiting {
                 let groups = source.read_groups(label_name::SERVICE_NAME).await?;
                 let largest = groups.into_iter().take((SERVICES_MAX / waiting.len()).max(1));
@@ -207,10 +207,10 @@ impl Querier {
         report: &mut TraceReport,
     ) -> Result<(), StatusError> {
         let (mut sources, missing) = self.list_sources(caller, place).await?;
-        report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ServiceOverviewTopic::Waiting));
+        report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ProfileCategory::Waiting));
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
         sources.retain(|source| {
-            ServiceOverviewTopic::from_measurement_kind(&source.kind) == ServiceOverviewTopic::Waiting
+            ProfileCategory::from_type_group(&source.kind) == ProfileCategory::Waiting
                 || has_wall && source.kind.name == "cpu"
         });
         let mut measured = Vec::new();

@@ -10,7 +10,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
-use flamelake_promql::document::FloatWithoutExponent;
+use flamelake_promql::document::PlainDecimalFormatter;
 use flamelake_promql::{self as promql, EvaluationTimes, ParsedPromqlQuery, promql_execution_error};
 use http::{HeaderMap, header};
 
@@ -100,7 +100,7 @@ fn text(samples: &Samples, utf8: bool) -> Result<String, fmt::Error> {
         if !inside.is_empty() {
             write!(out, "{{{}}}", inside.join(","))?;
         }
-        write!(out, " {}", FloatWithoutExponent(*value))?;
+        write!(out, " {}", PlainDecimalFormatter(*value))?;
         if let Some(time) = time {
             write!(out, " {time}")?;
         }

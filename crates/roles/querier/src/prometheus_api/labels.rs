@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{
-    EvaluationTimes, LabelsToKeep, RangeSeries, SampleLoadRequest, SelectorEvaluationContext, document,
-};
+use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorHints, SeriesWithSamples, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -153,7 +151,7 @@ async fn load_function_series(
     selected: SelectedMetric,
     range: TimeRange,
     labels: LabelsToKeep,
-) -> Result<Vec<RangeSeries>, StatusError> {
+) -> Result<Vec<SeriesWithSamples>, StatusError> {
     // The loader always reads one extra time bucket before the range. Use several short buckets instead of one long one, so that it reads
     // little extra data.
     let start = range.start().0;
@@ -166,7 +164,7 @@ async fn load_function_series(
         until: end,
         bucket_ms,
         ends: EvaluationTimes::single(end),
-        usage: SelectorEvaluationContext::default(),
+        usage: SelectorHints::default(),
     };
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }

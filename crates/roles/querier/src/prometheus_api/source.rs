@@ -15,7 +15,8 @@ use flamelake_model::query::{
 };
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
-    LabelsToKeep, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, SeriesSource, ValueKind, check_sample_limit,
+    LabelsToKeep, SampleLoadRequest, SampleSemantics, SeriesSource, SeriesWithSamples, WindowSemantics,
+    check_sample_limit,
 };
 use parking_lot::Mutex;
 
@@ -39,7 +40,7 @@ pub(crate) struct ProfileSource<'a> {
 
 #[async_trait]
 impl SeriesSource for ProfileSource<'_> {
-    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let mut all = Vec::new();
         // Rates and gauge-like values, such as memory in use, also need the profiles shortly before and after the range.
         let margin = rates::margin_ms(load).saturating_add(HOUR_MS);
@@ -81,7 +82,7 @@ impl<'a> ProfileSource<'a> {
         &self,
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
-        all: &mut Vec<RangeSeries>,
+        all: &mut Vec<SeriesWithSamples>,
     ) -> Result<(), StatusError> {
         RangeCut::check(load.after, load.until, self.querier.now().0, &self.limits());
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
@@ -91,7 +92,7 @@ impl<'a> ProfileSource<'a> {
             Some(demand) => {
                 value_kinds::apply_demand(&mut value_kinds, demand)?.into_iter().for_each(|warning| self.warn(warning))
             }
-            None if value_kinds.values().all(|value_kind| *value_kind == ValueKind::Amount) => {
+            None if value_kinds.values().all(|value_kind| *value_kind == SampleSemantics::Amount) => {
                 return self.add(all, self.load_metric(selected, load).await?);
             }
             None => {}
@@ -100,16 +101,16 @@ impl<'a> ProfileSource<'a> {
             let selector = selected.selector.clone().with_equal(label_name::PROFILE_TYPE, &id);
             let selected = SelectedMetric { selector, ..selected.clone() };
             let part = match (ProfileType::parse(&id), value_kind) {
-                (_, ValueKind::State)
-                    if load.usage.demand.is_some_and(|demand| demand.value_kind == ValueKind::Amount) =>
+                (_, SampleSemantics::State)
+                    if load.usage.demand.is_some_and(|demand| demand.value_kind == SampleSemantics::Amount) =>
                 {
                     self.load_metric(&selected, load).await?
                 }
-                (Ok(kind), ValueKind::State) => Box::pin(self.states(&selected, &kind, load)).await?,
-                (Ok(kind), ValueKind::Amount) if load.usage.is_rate => {
+                (Ok(kind), SampleSemantics::State) => Box::pin(self.states(&selected, &kind, load)).await?,
+                (Ok(kind), SampleSemantics::Amount) if load.usage.is_rate => {
                     Box::pin(self.rates(&selected, &kind, load)).await?
                 }
-                (Ok(kind), ValueKind::Amount) if load.usage.demand.is_some() => {
+                (Ok(kind), SampleSemantics::Amount) if load.usage.demand.is_some() => {
                     self.check_increase(&selected, &kind, load).await?;
                     self.load_metric(&selected, load).await?
                 }
@@ -120,7 +121,7 @@ impl<'a> ProfileSource<'a> {
         Ok(())
     }
 
-    fn add(&self, all: &mut Vec<RangeSeries>, part: Vec<RangeSeries>) -> Result<(), StatusError> {
+    fn add(&self, all: &mut Vec<SeriesWithSamples>, part: Vec<SeriesWithSamples>) -> Result<(), StatusError> {
         all.extend(part);
         check_sample_limit(all.iter().map(|series| series.points.len()).sum(), self.querier.promql_samples_max())
     }
@@ -130,7 +131,7 @@ impl<'a> ProfileSource<'a> {
         &self,
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
         let names = self.group_by(selected.metric, load, &selection, BTreeSet::new()).await?;
         self.read(selected, load, selection, &names).await
@@ -144,7 +145,7 @@ impl<'a> ProfileSource<'a> {
         load: &SampleLoadRequest,
         selection: ProfileSelectionCriteria,
         names: &[(String, String)],
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         if selected.metric.has_function() {
             return self.functions(selected, load, selection, names).await;
         }
@@ -245,13 +246,18 @@ pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> Profi
 }
 
 /// Converts a time series from ingesters and store-gateways to a PromQL series. Points at or before the timestamp `first` are dropped.
-fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, first: TimestampMs) -> RangeSeries {
+fn series(
+    metric: Metric,
+    names: &[(String, String)],
+    part: PartialTimeSeries,
+    first: TimestampMs,
+) -> SeriesWithSamples {
     let labels = names.iter().zip(part.group).filter_map(|((_, shown), value)| Some((shown, value?)));
     let points = part.points.into_iter().filter(|point| point.timestamp > first);
-    RangeSeries {
+    SeriesWithSamples {
         name: Some(metric.name().into()),
         labels: Labels::from_pairs(labels),
         points: points.map(|point| (point.timestamp.0, point.sum as f64)).collect(),
-        layout: PointsInTimeWindowRule::Samples,
+        layout: WindowSemantics::Samples,
     }
 }

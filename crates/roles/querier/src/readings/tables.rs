@@ -11,13 +11,13 @@ use flamelake_analysis::totals::IncludedSamples;
 use flamelake_analysis::weighted_tree::tree_to_flame_graph;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::SampleFilter;
-use flamelake_model::sample_ids::SampleIdMatcher;
+use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
 use flamelake_model::{ProfileId, StatusError, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
-use super::{CheckedReadings, OptionalReportPart, rows_left_out};
+use super::{CheckedReadings, ProfileReportSection, rows_left_out};
 use crate::budget::ChargedTree;
 use crate::functions::check_values;
 use crate::merge::run_blocking;
@@ -76,15 +76,15 @@ impl<'a> TableReader<'a> {
         unit: &str,
     ) -> Result<(IncludedSamples, Vec<MemoryReservation>), StatusError> {
         let CheckedReadings { input, query, .. } = self.checked;
-        if !self.is_of_spans && !query.filter.drops_stacks() {
+        if !self.is_of_spans && !query.filter.may_drop_stacks() {
             return Ok((IncludedSamples::All, Vec::new()));
         }
         // If the report needs a table of all functions anyway, read it now. Its sum is the cost of the matching samples, which saves a
         // separate query.
-        let has_all = (input.has(OptionalReportPart::Functions) && query.functions == FunctionSelector::All)
-            || input.has(OptionalReportPart::Packages);
+        let has_all = (input.has(ProfileReportSection::Functions) && query.functions == FunctionSelector::All)
+            || input.has(ProfileReportSection::Packages);
         let complete =
-            has_all.then_some(Rows::Functions).or(input.has(OptionalReportPart::Places).then_some(Rows::Positions));
+            has_all.then_some(Rows::Functions).or(input.has(ProfileReportSection::Places).then_some(Rows::Positions));
         let mut known = None;
         if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
             let (table, charge) = self.read_table(rows, &FunctionSelector::All).await?;
@@ -125,8 +125,9 @@ impl<'a> TableReader<'a> {
         steps_per_round: usize,
     ) -> Result<(), StatusError> {
         let input = self.checked.input;
-        let with_functions = input.has(OptionalReportPart::Functions) || input.has(OptionalReportPart::FunctionSeries);
-        let with_packages = input.has(OptionalReportPart::Packages);
+        let with_functions =
+            input.has(ProfileReportSection::Functions) || input.has(ProfileReportSection::FunctionSeries);
+        let with_packages = input.has(ProfileReportSection::Packages);
         if !with_functions && !with_packages {
             return Ok(());
         }
@@ -155,14 +156,14 @@ impl<'a> TableReader<'a> {
 
         let listed: BTreeSet<String> = report.functions.iter().map(|row| row.function.clone()).collect();
         counted.extend(listed.iter().cloned());
-        if input.has(OptionalReportPart::FunctionSeries) && !listed.is_empty() {
+        if input.has(ProfileReportSection::FunctionSeries) && !listed.is_empty() {
             check_values(listed.len(), "functions", report.timestamps.len())?;
             let (costs, _charge) = self.selection.step_costs(listed, &[], self.steps).await?;
             report.functions.iter_mut().for_each(|row| {
                 costs.write_time_series_into_row(
                     row,
                     &report.series,
-                    input.has(OptionalReportPart::Sums),
+                    input.has(ProfileReportSection::Sums),
                     steps_per_round,
                 )
             });
@@ -212,7 +213,7 @@ impl<'a> TableReader<'a> {
     /// Adds the callers, the callees and the flame graph.
     pub(super) async fn add_calls(&mut self, report: &mut AggregatedProfileReport) -> Result<(), StatusError> {
         let [with_callers, with_callees, with_tree] =
-            [OptionalReportPart::Callers, OptionalReportPart::Callees, OptionalReportPart::Tree]
+            [ProfileReportSection::Callers, ProfileReportSection::Callees, ProfileReportSection::Tree]
                 .map(|part| self.checked.input.has(part));
         // Try to read only the visible nodes of the flame graph. If that is not possible, the whole tree is read below.
         if with_tree {
@@ -256,7 +257,7 @@ impl<'a> TableReader<'a> {
     /// Adds the lines of one function, and the costliest line of every function.
     pub(super) async fn add_lines(&mut self, report: &mut AggregatedProfileReport) -> Result<(), StatusError> {
         if let Some(function) =
-            self.checked.focus.as_deref().filter(|_| self.checked.input.has(OptionalReportPart::Lines))
+            self.checked.focus.as_deref().filter(|_| self.checked.input.has(ProfileReportSection::Lines))
         {
             let (table, _charge) = self
                 .read_table(
@@ -268,7 +269,7 @@ impl<'a> TableReader<'a> {
             report.lines = lines;
             report.notes.extend(note);
         }
-        if self.checked.input.has(OptionalReportPart::Places) {
+        if self.checked.input.has(ProfileReportSection::Places) {
             let (table, _charge) = self.read_table(Rows::Positions, &FunctionSelector::All).await?;
             let limit = self.checked.input.limit;
             report.places = run_blocking(move || table.find_hottest_line_per_function(limit)).await?;
@@ -283,5 +284,5 @@ fn names_spans(matcher: &Matcher) -> bool {
     // A matcher on a profile id does not select spans. Profile ids look like trace ids, so a value counts as a profile id only if the label
     // is not `trace_id`.
     let is_of_profile = matcher.name() != "trace_id" && ProfileId::parse(matcher.value()).is_some();
-    is_positive && SampleIdMatcher::new(matcher).is_some() && !is_of_profile
+    is_positive && CorrelationIdMatcher::new(matcher).is_some() && !is_of_profile
 }

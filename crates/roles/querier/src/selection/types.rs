@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
-    MeasurementKind, default_type_for_missing_measurement, group_types_by_measurement, is_better_source_of_measurement,
+    ProfileTypeGroup, allocation_fallback_warning, default_profile_type_if_absent, group_equivalent_profile_types,
     is_same_measurement, is_same_or_similar_measurement, most_common_profile_type, resolve_profile_types,
-    warning_if_allocations_replace_inuse,
+    supersedes_profile_type,
 };
 use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
-use flamelake_analysis::report::{MeasurementKindList, MeasurementKindRow};
+use flamelake_analysis::report::{MeasurementKindList, ProfileTypeGroupRow};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -87,9 +87,7 @@ impl Querier {
         // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
         // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
         // return its allocations instead.
-        if let Some(id) =
-            default_type_for_missing_measurement(&name, &stored.ids()).filter(|_| !stored.services.is_empty())
-        {
+        if let Some(id) = default_profile_type_if_absent(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
@@ -97,7 +95,7 @@ impl Querier {
         }
         let ids = resolve_profile_types(&name, &stored.ids()).map_err(|error| ambiguous(&name, &error.candidates))?;
         if ids.is_empty() {
-            let kinds = group_types_by_measurement(&stored.ids());
+            let kinds = group_equivalent_profile_types(&stored.ids());
             let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
             let notes =
                 (!kinds.is_empty()).then(|| QueryResultCaveat::new("other_types", text())).into_iter().collect();
@@ -105,16 +103,14 @@ impl Querier {
         }
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
-        notes.extend(
-            warning_if_allocations_replace_inuse(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)),
-        );
+        notes.extend(allocation_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
         notes.extend(
             ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_stacks_inferred_from_calls),
         );
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
-            for preferred in ids.iter().filter(|preferred| is_better_source_of_measurement(preferred, id)) {
+            for preferred in ids.iter().filter(|preferred| supersedes_profile_type(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
@@ -153,12 +149,12 @@ impl Querier {
             }
             None => Default::default(),
         };
-        let row = |MeasurementKind { name, types }: MeasurementKind| {
+        let row = |ProfileTypeGroup { name, types }: ProfileTypeGroup| {
             let are_states = types.iter().any(|id| is_gauge_profile_type(id) || declared.contains(id));
             let measure = if are_states { AggregationMethod::Average } else { AggregationMethod::Rate };
-            MeasurementKindRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
+            ProfileTypeGroupRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
-        let kinds = group_types_by_measurement(&stored.ids()).into_iter().map(row).collect();
+        let kinds = group_equivalent_profile_types(&stored.ids()).into_iter().map(row).collect();
         let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
         Ok(MeasurementKindList { kinds, notes })
     }
@@ -231,7 +227,7 @@ impl Querier {
         for (side, selection) in both.into_iter().enumerate() {
             let weighted =
                 self.read_coverage_of(caller, restrict_to_services(selection, MatchOp::Matches, services)?).await?;
-            for process in weighted.processes() {
+            for process in weighted.push_histories() {
                 let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
                 let first_ms = first.first_ms;
                 let last_ms = last.last_ms;
@@ -261,7 +257,7 @@ pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Ve
     cut.into_iter().chain((!excluded.is_empty()).then(|| QueryResultCaveat::new("data_left_out", text()))).collect()
 }
 
-fn ambiguous(name: &str, kinds: &[MeasurementKind]) -> StatusError {
+fn ambiguous(name: &str, kinds: &[ProfileTypeGroup]) -> StatusError {
     StatusError::invalid_argument(match name {
         "" => format!("the selection has no CPU profiles: choose one of {}", choices(kinds)),
         _ => format!("{name:?} matches several profile types: choose one of {}", choices(kinds)),
@@ -269,7 +265,7 @@ fn ambiguous(name: &str, kinds: &[MeasurementKind]) -> StatusError {
 }
 
 /// Formats kinds of measurement for a message. Each is written as its name, followed by its profile types in parentheses.
-fn choices(kinds: &[MeasurementKind]) -> String {
+fn choices(kinds: &[ProfileTypeGroup]) -> String {
     join_first_names(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
 }
 

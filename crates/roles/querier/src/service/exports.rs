@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::top_k::CallTreeOfHeaviestNodes;
+use flamelake_model::top_k::PrunedCallTree;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{DOT_NODES_DEFAULT, FlameGraphTruncationSummary, MIN_NODE_BUDGET_FOR_DOT, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -82,9 +82,9 @@ impl Querier {
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
-        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.call_paths_in_flame_graph()?, top_k))) {
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.visible_nodes_if_sendable()?, top_k))) {
             let expected = FlameGraphTruncationSummary {
-                total: top_k.sum_of_all_values(),
+                total: top_k.root_total(),
                 threshold: top_k.smallest_total_in_flame_graph(),
                 nodes: top_k.node_count(),
             };
@@ -116,7 +116,7 @@ impl Querier {
         &self,
         caller: &Caller,
         checked: CheckedPprof,
-        shown: Option<Arc<CallTreeOfHeaviestNodes>>,
+        shown: Option<Arc<PrunedCallTree>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };

@@ -14,7 +14,7 @@ impl Querier {
     /// Sets where to load the rules with which tenants declare a function to be their own code or a library. Stack filters apply these
     /// rules instead of the automatic classification.
     #[must_use]
-    pub fn with_code_classification_rules(self, rule_store: Arc<dyn OwnCodeRuleStore>) -> Self {
+    pub fn with_own_code_rules(self, rule_store: Arc<dyn OwnCodeRuleStore>) -> Self {
         Self { own_code: Some(rule_store), ..self }
     }
 

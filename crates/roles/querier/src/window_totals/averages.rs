@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_api::roles::{LabelGroupTotal, TimeWindowTotalsQuery};
+use flamelake_api::roles::{LabelGroupTotal, ProfileTotalsQuery};
 use flamelake_model::StatusError;
 use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
@@ -20,7 +20,7 @@ impl Querier {
     pub(super) async fn averages(
         &self,
         caller: &Caller,
-        query: &TimeWindowTotalsQuery,
+        query: &ProfileTotalsQuery,
     ) -> Result<Vec<LabelGroupTotal>, StatusError> {
         let Some(range) = self.checked_range(caller, query.start_ms + 1, query.end_ms).await? else {
             return Ok(Default::default());

@@ -1,6 +1,6 @@
 //! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
-use flamelake_api::roles::{IngesterMembershipSnapshot, TimeRangeEmptinessQuery};
+use flamelake_api::roles::{IngesterMembershipSnapshot, ProfileAbsenceQuery};
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};
@@ -12,7 +12,7 @@ use crate::plan::Plan;
 
 /// Returns true if neither blocks nor ingesters have profiles of the tenant in the range. It does not retry or wait for ingesters. In case
 /// of doubt, the rules are evaluated as usual.
-pub(super) async fn is_silent(fan_out: &FanOut, query: &TimeRangeEmptinessQuery) -> Result<bool, StatusError> {
+pub(super) async fn is_silent(fan_out: &FanOut, query: &ProfileAbsenceQuery) -> Result<bool, StatusError> {
     let Ok(range) = TimeRange::new(TimestampMs(query.start_ms), TimestampMs(query.end_ms)) else { return Ok(false) };
     // Read the ring before the catalog. An ingester that leaves in between has committed its rows, so the catalog includes them.
     let IngesterMembershipSnapshot { epoch, members, marking } = fan_out.ingesters.all();

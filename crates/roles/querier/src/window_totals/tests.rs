@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{ClusterMemberHandle, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayQuery};
+use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, NamedMemberClient, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
-use flamelake_model::function_series::{FunctionPoint, FunctionSelector, FunctionSeriesResult};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, QueryStats, UnmergedTimeSeriesPoint,
 };
@@ -54,7 +54,7 @@ impl IngesterQueryApi for Profiles {
             }
             PartialQuery::FunctionSeries(query) => {
                 let FunctionSelector::Names(names) = &query.functions else { panic!("one function") };
-                let point = |(timestamp, total)| FunctionPoint { timestamp, self_value: 7, total: total + 2 };
+                let point = |(timestamp, total)| FunctionSeriesPoint { timestamp, self_value: 7, total: total + 2 };
                 let functions = names.iter().map(|name| FunctionTimeSeries {
                     group: vec![Some(name.clone())],
                     function: name.clone(),
@@ -84,10 +84,10 @@ impl StoreGatewayApi for Profiles {
 }
 
 async fn check(function: Option<&str>, group: &str, total: i64) {
-    let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
+    let member = NamedMemberClient { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(flamelake_api::roles::SoleIngester(member)),
+        Arc::new(flamelake_api::roles::StandaloneIngester(member)),
         Arc::new(Profiles),
         Arc::new(Empty),
         Arc::new(Arc::new(Limits::default())),
@@ -95,7 +95,7 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
         &Registry::new(),
     );
     let now_ms = querier.now().0.0;
-    let query = TimeWindowTotalsQuery {
+    let query = ProfileTotalsQuery {
         tenant: TenantId::parse("a").unwrap(),
         profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
         selector: Selector::all(),
@@ -157,10 +157,10 @@ impl IngesterQueryApi for Returned {
 
 #[tokio::test]
 async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in_it() {
-    let member = ClusterMemberHandle { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
+    let member = NamedMemberClient { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(flamelake_api::roles::SoleIngester(member)),
+        Arc::new(flamelake_api::roles::StandaloneIngester(member)),
         Arc::new(Profiles),
         Arc::new(Returned),
         Arc::new(Arc::new(Limits::default())),
@@ -171,7 +171,7 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     for (second, is_confirmed, is_silent) in cases {
         let tenant = TenantId::parse("a").unwrap();
         let start_ms = second * 1000;
-        let query = TimeRangeEmptinessQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
+        let query = ProfileAbsenceQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
         assert_eq!(querier.is_silent(query).await, is_silent, "after second {second}, confirmed: {is_confirmed}");
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{
@@ -49,7 +49,7 @@ impl World {
         let clock = FakeClock::at_unix_nanos(0).to_shared_clock();
         let deps = StoreGatewayDeps {
             symboliser: None,
-            memory: MemoryPressure::unlimited(),
+            memory: MemoryPressure::disabled(),
             bucket: bucket.clone(),
             clock,
             registry: registry.clone(),
@@ -150,7 +150,7 @@ fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u3
         PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series: vec![series] };
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdAndOrigin { ulid: ulid(number), tenant: owner.clone(), level, log_ranges, sources };
+    let identity = BlockProvenance { ulid: ulid(number), tenant: owner.clone(), level, log_ranges, sources };
     write_block(identity, std::iter::once(rows)).unwrap()
 }
 

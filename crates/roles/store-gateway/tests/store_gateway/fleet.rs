@@ -9,7 +9,7 @@ use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::BlockReader;
-use flamelake_block::writer::{BlockIdAndOrigin, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
@@ -19,12 +19,11 @@ use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CallTrie, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees, GlobalTopKTree, HeaviestNodesRequest,
-    TopKSearchOutcome,
+    CallTrie, CallTriesKnownToQuerier, FullTreeTransferOptions, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
-use flamelake_query_engine::{PartialAnswerMerger, execute};
+use flamelake_query_engine::{PartialAnswerMerger, execute_query};
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
@@ -114,7 +113,7 @@ impl World {
         let mut blocks = Vec::new();
         for hour in 0..fleet.blocks {
             let ulid = Ulid::from_parts(hour as u64 + 1, 1);
-            let identity = BlockIdAndOrigin {
+            let identity = BlockProvenance {
                 ulid,
                 tenant: tenant.clone(),
                 level: fleet.level,
@@ -131,7 +130,7 @@ impl World {
         let deps = StoreGatewayDeps {
             bucket,
             symboliser: None,
-            memory: MemoryPressure::unlimited(),
+            memory: MemoryPressure::disabled(),
             clock: FakeClock::default().to_shared_clock(),
             registry: registry.clone(),
         };
@@ -170,7 +169,7 @@ impl World {
     async fn query_without_cache(&self, query: &PartialQuery) -> PartialResult {
         let mut merger = PartialAnswerMerger::new(query, u64::MAX);
         for block in &self.blocks {
-            merger.add(execute(block, query).await.unwrap()).unwrap();
+            merger.add(execute_query(block, query).await.unwrap()).unwrap();
         }
         merger.finish().unwrap().result
     }
@@ -182,12 +181,12 @@ impl World {
         let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
             let known = Arc::new(CallTriesKnownToQuerier::from_tries(self.known_tries.clone()));
-            demand.whole = Some(ConditionsForSendingUnprunedTrees { bytes_max: self.fleet.offer_bytes, known });
+            demand.whole = Some(FullTreeTransferOptions { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_received_from_peer()).cloned());
-            match GlobalTopKTree::find([trees], MAX_NODES, &demand) {
+            match GlobalTopKTree::from_server_results([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
                     return assert_eq!(
                         top_k.flame_graph(),
@@ -343,9 +342,7 @@ fn random_filter(random: &mut impl Rng) -> SampleFilter {
         }
         5 | 6 => {
             let sample_labels = SampleLabelNames::default();
-            let process = fingerprint_process(
-                &sample_labels.strip_sample_and_internal_labels(&labels(1, random.random_range(0..PODS))),
-            );
+            let process = fingerprint_process(&sample_labels.process_labels(&labels(1, random.random_range(0..PODS))));
             let ranges = [(process, vec![(random.random_range(0..6) * 20 * MINUTE_MS, i64::MAX)])].into();
             filter.processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
         }

@@ -10,7 +10,7 @@ use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
-use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, block_folder};
+use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
@@ -23,7 +23,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
-use flamelake_query_engine::{BlockReadPlan, execute};
+use flamelake_query_engine::{BlockReadPlan, execute_query};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
@@ -102,7 +102,7 @@ fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {
     (0..shape.services).for_each(|service| writer.write_partition(partition(service, shape)).unwrap());
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    writer.finish(BlockIdAndOrigin { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
+    writer.finish(BlockProvenance { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
 }
 
 /// The number of requests, and the number of sequential rounds that they took.
@@ -137,7 +137,7 @@ impl World {
 
     /// A new store-gateway with an empty cache.
     fn gateway(&self, config: StoreGatewayConfig) -> StoreGateway {
-        self.gateway_with(config, MemoryPressure::unlimited())
+        self.gateway_with(config, MemoryPressure::disabled())
     }
 
     fn gateway_with(&self, config: StoreGatewayConfig, memory: MemoryPressure) -> StoreGateway {
@@ -360,10 +360,10 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
     let dots =
         HeatmapQuery { selection: all(), group_by: Vec::new(), step_ms, kind: HeatmapDotKind::Profile, labels: false };
     for query in [totals(&[]), totals(&["service_name"]), PartialQuery::Heatmap(dots)] {
-        let plan = BlockReadPlan::new(&reader, &reader, &query).await.unwrap().unwrap();
+        let plan = BlockReadPlan::for_query(&reader, &reader, &query).await.unwrap().unwrap();
         assert!(plan.estimate_partition_cost(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
         let (divided, _) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
-        let whole = execute(&reader, &query).await.unwrap();
+        let whole = execute_query(&reader, &query).await.unwrap();
         assert!(format!("{divided:?}") == format!("{whole:?}"), "{query:?}");
         let sum: i64 = match divided.result {
             PartialResult::TimeSeries(series) => series.iter().flat_map(|one| &one.points).map(|point| point.sum).sum(),

@@ -36,12 +36,12 @@ impl Run<'_> {
         // an older snapshot was restored. For example, restoring Monday's snapshot leaves out a tenant that was created on Tuesday.
         let is_expected = |tenant: &TenantId| {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
-            !self.directory.was_tenant_erased_after_reading(tenant, settings) && !self.was_restored(tenant)
+            !self.directory.was_tenant_erased_since(tenant, settings) && !self.was_restored(tenant)
         };
         let expected = Vec::from_iter(self.earlier.tenant_ids().filter(is_expected));
         let lacks_all = !expected.is_empty() && !expected.iter().any(|tenant| stored.contains(tenant));
 
-        let why = if !backed_up.is_same_or_predecessor_of(&self.directory, &storage.bucket).await? {
+        let why = if !backed_up.is_ancestor_of(&self.directory, &storage.bucket).await? {
             "its history of tenant and token changes differs from the backup's"
         } else if named.is_empty() && lacks_all {
             "it has none of the backup's tenants"
@@ -100,15 +100,15 @@ impl Run<'_> {
         if self.was_restored(tenant) {
             return Ok(());
         }
-        if self.directory.was_tenant_erased_after_reading(tenant, &last.part.settings) {
+        if self.directory.was_tenant_erased_since(tenant, &last.part.settings) {
             return self.check_drop(tenant, 0, last.count_lasting());
         }
         let spool = &self.spool;
         let is_logged = |log: &str| spool.has_log(tenant, log);
         let found = if self.has_same_source() {
-            self.request.storage.catalog.find_mismatch_with_backup(tenant, state, &last.state, &is_logged).await?
+            self.request.storage.catalog.detect_loss_since_backup(tenant, state, &last.state, &is_logged).await?
         } else {
-            state.mismatch_with_backup_state(&last.state, &is_logged)
+            state.suspected_loss_since_backup(&last.state, &is_logged)
         };
         if let Some(why) = found.filter(|_| !self.request.force_replace) {
             bail!("{why}. {ADVICE}");

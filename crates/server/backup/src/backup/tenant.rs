@@ -96,7 +96,7 @@ impl Run<'_> {
         let mut blocks = BlockEntries::new();
         if let Some(last) = last {
             self.check_catalog(tenant, &state, last).await?;
-            if !self.directory.was_tenant_erased_after_reading(tenant, &last.part.settings) {
+            if !self.directory.was_tenant_erased_since(tenant, &last.part.settings) {
                 blocks = self.reuse_logged_rows(tenant, &mut state, &last.state, &copies).await?;
             }
         }
@@ -200,7 +200,7 @@ impl Run<'_> {
         // Do not reuse the earlier backup's blocks if the servers have lost data, because that would hide the loss. Do not reuse them after
         // a restore either, because they could contain rows that the restore has left out.
         let is_logged = |log: &str| self.spool.has_log(tenant, log);
-        if state.mismatch_with_backup_state(earlier, &is_logged).is_some() || self.was_restored(tenant) {
+        if state.suspected_loss_since_backup(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);
         }
         // Reuse a block of the earlier backup only if the storage still knows the write-ahead logs that it was built from. A log is known

@@ -17,7 +17,7 @@ use flamelake_block::writer::block_folder;
 use flamelake_catalog::delete_objects::{
     DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME, LogPositionsAtDeleteStart,
 };
-use flamelake_catalog::{CatalogCommitOutcome, Commit, RESTORE_LOG_PREFIX};
+use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
 use futures::stream::{self, StreamExt as _};
 
 use super::census::Census;
@@ -90,9 +90,9 @@ impl Transfer<'_> {
     async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
         let catalog = &self.run.request.storage.catalog;
         let tenant = &self.target.tenant;
-        let adopted = catalog.preview_repaired_state(tenant).await?.state;
+        let adopted = catalog.preview_repair(tenant).await?.state;
         let committed = catalog.load(tenant).await?;
-        let mut logs = adopted.covered.iter().filter(|(log, _)| log.starts_with(RESTORE_LOG_PREFIX));
+        let mut logs = adopted.covered.iter().filter(|(log, _)| log.starts_with(BACKUP_RESTORE_LOG_NAME_PREFIX));
         if logs.any(|(log, watermark)| committed.last_flushed_segment(log) < *watermark) {
             catalog.rebuild_from_stored_blocks(tenant).await?;
         }
@@ -116,7 +116,7 @@ impl Transfer<'_> {
     fn name_log(&self) -> String {
         let mut deletes = self.list_expected_deletes();
         deletes.extend(self.plan.deletes.iter().map(|delete| delete.id));
-        format!("{RESTORE_LOG_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
+        format!("{BACKUP_RESTORE_LOG_NAME_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
     }
 
     async fn commit_missing_rows(&self) -> anyhow::Result<()> {
@@ -203,7 +203,7 @@ impl Transfer<'_> {
         ensure!(watermark == range.from || watermark == 0, RIVAL);
         range.from = watermark;
 
-        credit.record_block_before_restore(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
+        credit.exempt_block_from_billing(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
         let covered = [(range.log.clone(), (range.from, range.to))].into();
         let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
         // Writing `block.json` completes the block. If this restore is interrupted afterwards, the servers' regular cleanup adds the block

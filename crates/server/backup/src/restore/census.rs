@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
-use flamelake_block::meta::{BlockMeta, TimePeriod, Ulid, WriteAheadLogRange};
+use flamelake_block::meta::{BlockMeta, RowTimeBounds, Ulid, WriteAheadLogRange};
 use flamelake_block::reader::{BlockReader, PartitionDataToRead};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
@@ -41,7 +41,7 @@ pub(super) struct Census<'a> {
 #[derive(Clone, Copy, Debug)]
 struct Window<'a> {
     services: &'a BTreeSet<String>,
-    period: TimePeriod,
+    period: RowTimeBounds,
 }
 
 /// The error for a block of the target that was merged and deleted while it was being read. The comparison is then retried.
@@ -142,7 +142,7 @@ impl<'a> Census<'a> {
         services: &BTreeSet<String>,
         own_flushes: Option<&WriteAheadLogRange>,
     ) -> anyhow::Result<ComparedRows> {
-        let exact = TimePeriod { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
+        let exact = RowTimeBounds { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
         let hours = to_whole_hours(exact);
         let is_near =
             |other: &&LocatedBlock| overlaps(&other.meta, hours) && other.meta.shard.overlaps(block.meta.shard);
@@ -300,13 +300,13 @@ fn group_services(block: &BlockMeta) -> Vec<BTreeSet<String>> {
     groups
 }
 
-fn overlaps(block: &BlockMeta, period: TimePeriod) -> bool {
+fn overlaps(block: &BlockMeta, period: RowTimeBounds) -> bool {
     block.min_time_ns <= period.last_ns && period.first_ns <= block.max_time_ns
 }
 
-fn to_whole_hours(period: TimePeriod) -> TimePeriod {
+fn to_whole_hours(period: RowTimeBounds) -> RowTimeBounds {
     let start_of_hour = |time_ns: i64| time_ns.saturating_sub(time_ns.rem_euclid(HOUR_NS));
-    TimePeriod {
+    RowTimeBounds {
         first_ns: start_of_hour(period.first_ns),
         last_ns: start_of_hour(period.last_ns).saturating_add(HOUR_NS - 1),
     }

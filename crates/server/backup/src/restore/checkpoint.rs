@@ -60,7 +60,7 @@ impl Transfer<'_> {
             if is_damaged {
                 damaged.insert(source);
             } else if let Some(meta) = meta.filter(|_| !is_billed_already) {
-                credit.record_block_before_restore(&storage.bucket, tenant, &meta, &CatalogState::default()).await?;
+                credit.exempt_block_from_billing(&storage.bucket, tenant, &meta, &CatalogState::default()).await?;
             }
             for (key, content) in records {
                 put(&storage.bucket, &key, content, *report).await?;

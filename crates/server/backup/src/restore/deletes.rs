@@ -49,7 +49,7 @@ impl Delete {
 
     /// Whether the block may contain rows that were pushed before this delete request was made. Only such rows can be deleted by it.
     pub(super) fn reaches(&self, block: &BlockMeta) -> bool {
-        self.fence.as_ref().is_none_or(|fence| fence.has_any_rows_before_cutoff(&block.log_ranges))
+        self.fence.as_ref().is_none_or(|fence| fence.may_cover_any_rows(&block.log_ranges))
     }
 
     pub(super) fn describe(&self) -> String {

@@ -140,7 +140,7 @@ impl Run<'_> {
         let mut tenants = Vec::new();
         for tenant in chosen.tenant_ids() {
             let part = &chosen.tenants[tenant.as_str()];
-            if directories.iter().any(|directory| directory.was_tenant_erased_after_reading(&tenant, &part.settings)) {
+            if directories.iter().any(|directory| directory.was_tenant_erased_since(&tenant, &part.settings)) {
                 let note = format!(
                     "{tenant}: the tenant was removed, and is left out. To get it back, restore it by its name"
                 );

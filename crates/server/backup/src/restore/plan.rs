@@ -157,7 +157,7 @@ impl Run<'_> {
         let storage = self.request.storage;
         let is_unused = self.is_unused(name).await?;
         let catalog =
-            if is_unused { CatalogState::default() } else { storage.catalog.preview_repaired_state(name).await?.state };
+            if is_unused { CatalogState::default() } else { storage.catalog.preview_repair(name).await?.state };
         let mut known = KnownDeletes::default();
         known.add(&group_by_delete(storage.list_deletes(name).await?.into_iter().map(IndexEntry::from_listing)));
         Ok(StoredTenant {

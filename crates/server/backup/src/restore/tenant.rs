@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::{PrepareTargetTenantRequest, TenantSettings, TenantsAndTokensSnapshot, TenantsInRestoreTarget};
+use flamelake_admin::{TenantRestoreRequest, TenantSettings, TenantsAndTokensSnapshot, TenantsInRestoreTarget};
 use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_delete_record};
 use flamelake_model::{TenantId, TenantLife};
 
@@ -126,7 +126,7 @@ impl Run<'_> {
             return Ok(target.settings.clone());
         }
 
-        let admission = PrepareTargetTenantRequest {
+        let admission = TenantRestoreRequest {
             target: &target.name,
             seen: &target.settings,
             source: &snapshot.life().id(),

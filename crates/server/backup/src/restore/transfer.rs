@@ -55,7 +55,7 @@ pub(super) struct Transfer<'a> {
 
 impl Transfer<'_> {
     pub(super) fn new_restore_credit(&self) -> RestoredProfilesRecorder {
-        self.directory.billing_exemption_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
+        self.directory.restored_profiles_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
     }
 
     /// Fails if the target tenant has been erased since its restore began.

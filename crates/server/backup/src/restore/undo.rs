@@ -17,7 +17,7 @@ pub struct ChangesToUndo {
 impl ChangesToUndo {
     /// Parses one value of the `--undo` flag, and adds it to the changes to undo. The value is the id of a delete request, `token:NAME` or
     /// `tenant:NAME`.
-    pub fn parse_and_add(&mut self, flag_value: &str) -> anyhow::Result<()> {
+    pub fn add_from_cli_argument(&mut self, flag_value: &str) -> anyhow::Result<()> {
         // A value without a prefix is the id of a delete.
         let (kind, name) = flag_value.trim().split_once(':').unwrap_or(("delete", flag_value.trim()));
         let is_known = match kind.to_ascii_lowercase().as_str() {

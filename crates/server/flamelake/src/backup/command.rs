@@ -76,7 +76,7 @@ fn take_backup(flags: &mut CommandLineFlags) -> anyhow::Result<Action> {
 fn take_restore(flags: &mut CommandLineFlags) -> anyhow::Result<Action> {
     let mut undo = ChangesToUndo::default();
     for (_, text) in flags.given.extract_if(.., |(key, _)| key == "undo") {
-        undo.parse_and_add(&text).map_err(ErrorWithExitCode::usage_error)?;
+        undo.add_from_cli_argument(&text).map_err(ErrorWithExitCode::usage_error)?;
     }
     let parse = |text: String| {
         parse_time(&text, now_ms()).map_err(|why| ErrorWithExitCode::usage_error(format!("--at: {why}")))

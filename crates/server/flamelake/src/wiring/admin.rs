@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use flamelake_admin::{AdminService, AdminServiceDeps};
-use flamelake_api::roles::inquiry::BroadcastTopic;
+use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_auth::TokensFile;
 use flamelake_ingester::Ingester;
 use flamelake_model::TenantId;
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
@@ -41,14 +41,14 @@ pub(super) async fn build(
         cleanup_interval: deps.settings.compactor.cleanup_interval,
         registry: deps.registry.clone(),
     });
-    deps.inquiries.register_topic_handler(BroadcastTopic::Admin, &admin);
+    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::Admin, &admin);
     admin.load_tenants_and_tokens().await;
     let contribution = Contribution {
-        public: PortRoutes::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
+        public: RouterBuilder::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
             .operator_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
             .merge(flamelake_web::admin_ui_routes()),
-        members: PortRoutes::new().with_grpc_service(Arc::clone(&deps.inquiries).into_broadcast_receiving_service()),
+        members: RouterBuilder::new().with_grpc_service(Arc::clone(&deps.inquiries).into_grpc_service()),
         ..Contribution::default()
     };
     (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run(stop)))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_admin::{AdminService, TenantDirectory};
-use flamelake_api::roles::inquiry::BroadcastTopic;
+use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
 use flamelake_cluster::RingMembers;
 use flamelake_compactor::{
     Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,
@@ -12,7 +12,7 @@ use flamelake_compactor::{
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
@@ -39,12 +39,12 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
     );
     let compactor = compactor.with_total_storage_limit(retention_size::bytes_for_tenants(deps.settings));
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
-    let compactor = Arc::new(compactor.with_derived_data_store(Arc::new(findings)).with_derived_data_store(admin));
-    deps.inquiries.register_topic_handler(BroadcastTopic::StoredBytes, &compactor);
+    let compactor = Arc::new(compactor.with_removal_listener(Arc::new(findings)).with_removal_listener(admin));
+    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::StoredBytes, &compactor);
     let contribution = Contribution {
-        operators: PortRoutes::new().with_http_routes(compactor_status_routes(Arc::clone(&compactor))),
+        operators: RouterBuilder::new().with_http_routes(compactor_status_routes(Arc::clone(&compactor))),
         guarded: delete_api_routes(Arc::clone(&compactor), deps.settings.tenancy()),
-        members: PortRoutes::new().with_grpc_service(compactor_status_grpc_service(Arc::clone(&compactor))),
+        members: RouterBuilder::new().with_grpc_service(compactor_status_grpc_service(Arc::clone(&compactor))),
         ..Contribution::default()
     };
     let backups =

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::IngesterAppendApi;
-use flamelake_api::roles::inquiry::BroadcastTopic;
+use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
 use flamelake_debuginfo::DebugInfoUploads;
-use flamelake_distributor::{Distributor, DistributorCount, DistributorDeps, IngesterRouter, IngesterRouterDeps};
+use flamelake_distributor::{Distributor, DistributorCountFn, DistributorDeps, IngesterRouter, IngesterRouterDeps};
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::{PortRoutes, RpcRouter};
+use flamelake_rpc::{RouterBuilder, RpcRouter};
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
@@ -22,10 +22,10 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     let methods =
         flamelake_distributor::register_push_methods(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
     let meters = vec![Arc::clone(distributor.usage_meter())];
-    deps.inquiries.register_topic_handler(BroadcastTopic::Pushes, &distributor);
+    deps.inquiries.register_topic_handler(ClusterBroadcastTopic::Pushes, &distributor);
     let routes = flamelake_distributor::ingest_routes(distributor, deps.settings.tenancy());
     Ok(Contribution {
-        public: PortRoutes::new().with_rpc_methods(methods).with_http_routes(routes),
+        public: RouterBuilder::new().with_rpc_methods(methods).with_http_routes(routes),
         meters,
         ..Contribution::default()
     })
@@ -38,7 +38,11 @@ pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
         deps.settings.tenancy(),
         Arc::clone(deps.clock),
     );
-    Contribution { public: PortRoutes::new().with_http_routes(refusals.clone()), refusals, ..Contribution::default() }
+    Contribution {
+        public: RouterBuilder::new().with_http_routes(refusals.clone()),
+        refusals,
+        ..Contribution::default()
+    }
 }
 
 /// Builds the service for uploads of debug information, which go directly to the bucket and bypass the ingesters.
@@ -50,7 +54,7 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
     let clock = Arc::clone(deps.clock);
     let symboliser = store.symboliser.clone();
     let uploads = DebugInfoUploads::new(config.clone(), store.bucket.clone(), clock, symboliser);
-    let public = PortRoutes::new()
+    let public = RouterBuilder::new()
         .with_rpc_methods(uploads.rpc_routes())
         .with_http_routes(uploads.http_routes(deps.settings.tenancy()));
     Contribution { public, ..Contribution::default() }
@@ -59,7 +63,7 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
 fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {
     let ring = deps.cluster.ring_handle();
     let distributors =
-        DistributorCount(Arc::new(move || ring.snapshot().count_usable_members(ClusterRole::Distributor)));
+        DistributorCountFn(Arc::new(move || ring.snapshot().count_usable_members(ClusterRole::Distributor)));
     let ingester: Arc<dyn IngesterAppendApi> = match &local.ingester {
         Some(ingester) if deps.cluster.is_single_server() => Arc::clone(ingester) as _,
         _ => Arc::new(IngesterRouter::new(

@@ -6,7 +6,7 @@ use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, IngesterDeps, ingester_grpc_service};
 use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 
 use super::store::Store;
 use super::{Deps, log_url};
@@ -33,10 +33,10 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let api: Arc<dyn IngesterApi> = Arc::clone(&ingester) as _;
     let api = deps
         .cluster
-        .wrap_ingester_with_admission(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
+        .gate_pushes_on_membership(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
     let service = ingester_grpc_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution =
-        Contribution { members: PortRoutes::new().with_grpc_service(service), ..Contribution::default() };
+        Contribution { members: RouterBuilder::new().with_grpc_service(service), ..Contribution::default() };
     let running = Arc::clone(&ingester);
     let cluster = Arc::clone(deps.cluster);
     Ok((

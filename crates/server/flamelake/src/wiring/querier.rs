@@ -5,12 +5,12 @@ use std::sync::Arc;
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
-use flamelake_findings::{FindingsService, FindingsServiceDeps, TenantOwnershipCheck};
+use flamelake_findings::{FindingsService, FindingsServiceDeps, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
 use flamelake_querier::{Querier, QuerierDeps, ServiceFindingsCallback, ShardedStoreGatewayClient};
 use flamelake_recording_rules::{RecordingRuleOwnership, RecordingRules, RecordingRulesDeps};
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, TenantSettingsService};
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 
@@ -24,7 +24,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         return Ok(Contribution::default());
     }
     let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
-    let querier = querier(deps, store, local).with_code_classification_rules(Arc::new(settings.clone()));
+    let querier = querier(deps, store, local).with_own_code_rules(Arc::new(settings.clone()));
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &querier)?;
     let watched = querier.clone();
@@ -38,18 +38,18 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         mcp_queries(deps, &querier, &findings),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
-        public(PortRoutes::new().with_http_routes(flamelake_web::web_ui_routes())),
-        public(PortRoutes::new().with_rpc_methods(settings.rpc_routes())),
+        public(RouterBuilder::new().with_http_routes(flamelake_web::web_ui_routes())),
+        public(RouterBuilder::new().with_rpc_methods(settings.rpc_routes())),
         public(
-            PortRoutes::new()
+            RouterBuilder::new()
                 .with_rpc_methods(adhoc.rpc_routes())
                 .with_http_routes(adhoc.http_routes(deps.settings.tenancy())),
         ),
-        public(PortRoutes::new().with_rpc_methods(vcs(deps)?.rpc_routes())),
+        public(RouterBuilder::new().with_rpc_methods(vcs(deps)?.rpc_routes())),
     ]))
 }
 
-fn public(public: PortRoutes) -> Contribution {
+fn public(public: RouterBuilder) -> Contribution {
     Contribution { public, ..Contribution::default() }
 }
 
@@ -88,7 +88,7 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
     };
     let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
-    let app = PortRoutes::new()
+    let app = RouterBuilder::new()
         .with_rpc_methods(querier.rpc_routes(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
         .with_http_routes(plain_routes(deps, querier, findings));
     match async_queries {
@@ -98,7 +98,7 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
 }
 
 fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) -> Contribution {
-    let queries = PortRoutes::new()
+    let queries = RouterBuilder::new()
         .with_rpc_methods(querier.rpc_routes(None, false))
         .with_http_routes(plain_routes(deps, querier, findings));
     Contribution { queries: Some(queries), ..Contribution::default() }
@@ -120,7 +120,7 @@ fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) 
 fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<FindingsService> {
     // The querier that evaluates a tenant's recording rules also checks that tenant for findings, such as regressions and leaks.
     let owned = OwnedTenants::new(deps, store);
-    let owns: TenantOwnershipCheck = Arc::new(move |tenant| owned.owns(tenant));
+    let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
     let findings_deps = FindingsServiceDeps {
         querier: Arc::new(querier.clone()),
         bucket: store.bucket.clone(),
@@ -148,7 +148,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
             registry: deps.registry.clone(),
         },
     )?;
-    Ok(public(PortRoutes::new().with_rpc_methods(rules.rpc_routes()))
+    Ok(public(RouterBuilder::new().with_rpc_methods(rules.rpc_routes()))
         .with_task("recording rules", |stop| rules.run(stop)))
 }
 

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_object_storage::{ObjectDiskCache, ObjectDiskCacheConfig};
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::PortRoutes;
+use flamelake_rpc::RouterBuilder;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps, store_gateway_service};
 
 use super::store::Store;
@@ -48,7 +48,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let api: LocalGateway = Arc::new(gateway);
     deps.cluster.members().set_local_store_gateway(Arc::clone(&api));
     let service = store_gateway_service(Arc::clone(&api), deps.message_bytes_max());
-    let contribution = Contribution { members: PortRoutes::new().with_grpc_service(service), ..forgetting };
+    let contribution = Contribution { members: RouterBuilder::new().with_grpc_service(service), ..forgetting };
     let contribution = contribution.with_finite_task("warm-up", warm_up.run());
     Ok((
         Some(api),

@@ -97,7 +97,7 @@ impl AdminService {
     }
 
     async fn list_active_months(&self, tenant: &TenantId, meters: &Meters) -> Result<BTreeSet<Month>, StatusError> {
-        let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await.map_err(to_status)?;
+        let state = self.deps.catalog.load_without_periodic_listing(tenant).await.map_err(to_status)?;
         let life = self.deps.directory.life_of(tenant).to_string();
         let days_of_blocks = state.blocks.values().filter(|block| !block.is_hourly).flat_map(|block| days_of(block));
         let days_of_meters = meters.iter().filter(|(_, all)| all.0.contains_key(&life)).map(|(day, _)| *day);
@@ -116,7 +116,7 @@ impl AdminService {
             let update = |before: Statement| async move {
                 // Read the catalog after the month's usage record, not before. Otherwise this run could overwrite the record with counts
                 // from an older catalog version than the record is based on.
-                let state = self.deps.catalog.load_without_detecting_lost_commits(tenant).await.map_err(to_status)?;
+                let state = self.deps.catalog.load_without_periodic_listing(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
                     let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
                     return Err(StatusError::unavailable(why));

@@ -34,7 +34,7 @@ impl RestoredProfilesRecorder {
     /// Records the profiles of a block that is about to be restored. Call it before the block is committed. The block's files are read from
     /// the tenant `source_tenant` in `source_bucket`, and `target_catalog` is the catalog that will receive it.
     #[boxed]
-    pub async fn record_block_before_restore(
+    pub async fn exempt_block_from_billing(
         &mut self,
         source_bucket: &Bucket,
         source_tenant: &TenantId,

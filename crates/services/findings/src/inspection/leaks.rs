@@ -93,7 +93,7 @@ impl Inspection<'_> {
             probes.push(LeakCandidateSnapshots { start, middle, end });
         }
         let known = self.known_leaks(profiled, plan.window.until_ms);
-        let mut functions = plan.choose_leak_suspects(&probes);
+        let mut functions = plan.suspect_function_names(&probes);
         functions.retain(|function| known.iter().all(|old| old.function != *function));
         functions.splice(0..0, known.iter().map(|old| old.function.clone()));
         let mut sums = Vec::new();
@@ -162,7 +162,7 @@ impl Inspection<'_> {
     ) -> Result<(), StatusError> {
         let Some(window) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.select_profiles_in(window.truncate_to_last_ms(HOUR_MS));
-        let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_pushes(hour.span)).await?;
+        let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_profiles_in(hour.span)).await?;
         sites.truncate(LEAKS_MAX);
         let gone = self
             .known_leaks(profiled, window.until_ms)

@@ -2,9 +2,7 @@
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState};
 use flamelake_analysis::watch::DisplayRate;
-use flamelake_analysis::watch::{
-    CpuOutlierProcess, MeasuredResource, PROCESS_COST_TIME_STEP_MS, find_cpu_outlier_processes,
-};
+use flamelake_analysis::watch::{CpuOutlierProcess, MeasuredResource, USAGE_INTERVAL_MS, find_cpu_outlier_processes};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, route_by, to_scope};
@@ -44,7 +42,7 @@ impl Inspection<'_> {
             basis,
         } = outlier;
         let DisplayRate { value: cores, unit } = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
-        let is_over = span.until_ms + 2 * PROCESS_COST_TIME_STEP_MS < until_ms;
+        let is_over = span.until_ms + 2 * USAGE_INTERVAL_MS < until_ms;
         let finding = self.new_finding(FindingKind::Outlier, &process, profiled);
         Finding {
             state: if is_over { FindingState::Resolved } else { FindingState::Open },

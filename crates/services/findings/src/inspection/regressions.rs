@@ -94,7 +94,7 @@ impl Inspection<'_> {
             };
             let fleet = profiled.fleet.clone();
             let search = self.reader.with_stacks(&profiled.profile_type, move |stacks| {
-                search.search_all_environments(&fleet, stacks);
+                search.scan_service(&fleet, stacks);
                 search
             });
             let RegressionSearch { mut regressions, rollouts, .. } = search.await?;
@@ -124,11 +124,11 @@ impl Inspection<'_> {
     /// ignored.
     async fn find_place(&self, profiled: &ProfiledFleet, regression: &mut Regression) {
         let Regression { function, sides: [_, candidate], onset, .. } = regression;
-        let focus = onset.explanation.build_callee_stack_filter();
+        let focus = onset.explanation.blamed_callee_filter();
         if !function.is_empty()
             && let Ok(lines) = self.reader.read_lines(&profiled.profile_type, candidate, function, &focus).await
         {
-            onset.explanation.choose_source_line(&lines);
+            onset.explanation.set_blamed_line(&lines);
         }
     }
 
@@ -150,8 +150,8 @@ impl Inspection<'_> {
             let total = fleet.mean_cost_rate_including_pauses(
                 TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
-            let RegressionImpact { growth, summary } = regression.growth_and_summary(*subject, total);
-            let DisplayRate { value: amount, unit } = subject.to_display_rate(growth.additional_cost());
+            let RegressionImpact { growth, summary } = regression.estimate_impact(*subject, total);
+            let DisplayRate { value: amount, unit } = subject.to_display_rate(growth.excess_over_expected());
             finding.summary = summary;
             finding.amount = amount;
             finding.unit = unit.to_owned();

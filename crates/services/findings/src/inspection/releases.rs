@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{FindingEvidence, Release, ReleaseVerdict, ReleaseVerdictInEnvironment};
-use flamelake_analysis::watch::{MeasuredResource, NoVerdictReason, RELEASE_SOAK_MIN_MS, Rollout, RolloutOutcome};
+use flamelake_analysis::watch::{
+    MeasuredResource, NoVerdictReason, RELEASE_OBSERVATION_MIN_MS, Rollout, RolloutOutcome,
+};
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::{Inspection, InspectionTrigger, to_scope};
@@ -47,7 +49,7 @@ impl Inspection<'_> {
             // If a client has requested this check, judge a release again only if the release began within the requested time range. For an
             // earlier release, the profiles to compare it with are not read.
             let is_again = |verdict: ReleaseVerdict, since_ms: i64| {
-                is_due(stored) && !verdict.has_passed_or_failed() || is_refresh && since_ms >= self.span.from_ms
+                is_due(stored) && !verdict.is_conclusive() || is_refresh && since_ms >= self.span.from_ms
             };
             match release.environments.iter().find(|it| it.name == *name) {
                 Some(here) => is_again(here.verdict, here.since_ms),
@@ -97,7 +99,7 @@ impl Inspection<'_> {
             // Schedule the next check after half of the release's current age, so that checks become less frequent. For example, a release
             // that is 20 minutes old is checked again in 10 minutes. Never schedule it later than the moment at which the release has run
             // long enough to pass.
-            let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_SOAK_MIN_MS);
+            let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + RELEASE_OBSERVATION_MIN_MS);
             if let Some(error) = failure.filter(|_| new.verdict != ReleaseVerdict::Fail) {
                 // Show clients only the error code. The full message may name blocks and servers of the cluster, so it is only logged.
                 new.reason =
@@ -116,10 +118,9 @@ impl Inspection<'_> {
             }
             // Keep an earlier final verdict if the new one is undecided, because the profiles behind it may have
             // expired.
-            release.environments.push(
-                old.filter(|old| old.verdict.has_passed_or_failed() && !new.verdict.has_passed_or_failed())
-                    .unwrap_or(new),
-            );
+            release
+                .environments
+                .push(old.filter(|old| old.verdict.is_conclusive() && !new.verdict.is_conclusive()).unwrap_or(new));
             sum_up(release);
         }
         releases.into_values().map(|stored| DocumentChange::Judged(Box::new(stored))).collect()

@@ -167,7 +167,7 @@ fn count_values(
             for (at, value) in series[*member].values.iter().enumerate() {
                 let Some(value) = value else { continue };
                 let mut builder = LabelsBuilder::from_labels(labels);
-                builder.set(label, &document::FloatWithoutExponent(*value).to_string());
+                builder.set(label, &document::PlainDecimalFormatter(*value).to_string());
                 let index = result.index_of(name.clone(), builder.build())?;
                 result.add(index, at, 1.0);
             }

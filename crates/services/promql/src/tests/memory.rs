@@ -8,7 +8,7 @@ use flamelake_model::{Labels, StatusError, label_name};
 
 use crate::plan::LabelsToKeep;
 use crate::source::{SampleLoadRequest, SeriesSource};
-use crate::values::{PointsInTimeWindowRule, RangeSeries, TimedValue};
+use crate::values::{SeriesWithSamples, TimedValue, WindowSemantics};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +34,7 @@ pub(super) fn matches(matchers: &[Matcher], name: &str, labels: &Labels) -> bool
 
 #[async_trait]
 impl SeriesSource for MemorySource {
-    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let mut groups: BTreeMap<(&str, Labels), BTreeMap<i64, f64>> = BTreeMap::new();
         for ((name, labels), points) in
             self.0.iter().filter(|((name, labels), _)| matches(&load.matchers, name, labels))
@@ -46,13 +46,14 @@ impl SeriesSource for MemorySource {
                 group.entry(edge).and_modify(|sum| *sum += value).or_insert(*value);
             }
         }
-        let series =
-            groups.into_iter().filter(|(_, points)| !points.is_empty()).map(|((name, labels), points)| RangeSeries {
+        let series = groups.into_iter().filter(|(_, points)| !points.is_empty()).map(|((name, labels), points)| {
+            SeriesWithSamples {
                 name: Some(name.into()),
                 labels,
                 points: points.into_iter().collect(),
-                layout: PointsInTimeWindowRule::Samples,
-            });
+                layout: WindowSemantics::Samples,
+            }
+        });
         Ok(series.collect())
     }
 }

@@ -7,7 +7,7 @@ use flamelake_testkit::tools;
 
 use super::script::{Case, Expected, Script, read};
 use crate::ast::DurationMsDisplay;
-use crate::document::FloatWithoutExponent;
+use crate::document::PlainDecimalFormatter;
 
 /// Quotes a string for YAML.
 fn text(text: &str) -> String {
@@ -15,7 +15,7 @@ fn text(text: &str) -> String {
 }
 
 fn value(value: f64) -> String {
-    FloatWithoutExponent(value).to_string()
+    PlainDecimalFormatter(value).to_string()
 }
 
 /// Each step of a case becomes a separate test.

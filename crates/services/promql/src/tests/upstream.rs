@@ -17,7 +17,7 @@ use crate::parse::parse_promql_query;
 use crate::plan::DEFAULT_LOOKBACK_MS;
 use crate::query::{PromqlEvaluationRequest, execute};
 use crate::source::{SampleLoadRequest, SeriesSource};
-use crate::values::RangeSeries;
+use crate::values::SeriesWithSamples;
 
 /// Why a result differs from Prometheus on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,7 +65,7 @@ impl Store {
 
 #[async_trait]
 impl SeriesSource for Store {
-    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<RangeSeries>, StatusError> {
+    async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let touched = self.special.iter().filter(|((name, labels), _)| matches(&load.matchers, name, labels));
         self.seen.lock().extend(touched.map(|(_, reason)| *reason));
         self.numbers.load(load).await
@@ -85,8 +85,9 @@ fn rows(case: &Case, answer: QueryResult) -> Rows {
             vector.series.iter().map(row).collect()
         }
         QueryResult::Samples(all) => {
-            let at = |one: &RangeSeries, at: i64| one.points.iter().find(|point| point.0 == at).map(|point| point.1);
-            let row = |one: &RangeSeries| {
+            let at =
+                |one: &SeriesWithSamples, at: i64| one.points.iter().find(|point| point.0 == at).map(|point| point.1);
+            let row = |one: &SeriesWithSamples| {
                 let values = case.shown.iter().map(|moment| at(one, moment)).collect();
                 ((name(one.name.as_deref()), one.labels.clone()), values)
             };

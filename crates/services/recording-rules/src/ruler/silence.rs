@@ -7,9 +7,9 @@
 
 use std::time::Duration;
 
-use flamelake_api::roles::TimeRangeEmptinessQuery;
+use flamelake_api::roles::ProfileAbsenceQuery;
 use flamelake_model::TenantId;
-use flamelake_model::recording_rule::is_configured_rule_id;
+use flamelake_model::recording_rule::is_static_rule_id;
 
 use super::{Progress, Ruler};
 use crate::window::RuleOutcome;
@@ -35,8 +35,7 @@ impl Silence {
     /// Starts tracking a tenant without profiles. Its last time window was empty and ended at `end_ms`, and `outcomes` are the results of
     /// its rules.
     pub(super) fn since(end_ms: i64, outcomes: &[RuleOutcome]) -> Self {
-        let static_ids =
-            outcomes.iter().map(|outcome| outcome.id.clone()).filter(|id| is_configured_rule_id(id)).collect();
+        let static_ids = outcomes.iter().map(|outcome| outcome.id.clone()).filter(|id| is_static_rule_id(id)).collect();
         Self { confirmed_ms: end_ms, presumed_ms: end_ms, rules: outcomes.len() as u64, static_ids }
     }
 }
@@ -60,12 +59,8 @@ impl Ruler {
             // `recording-rules.catch-up`, so that they can be evaluated.
             let age_ms = end_ms - silence.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
-            let query = TimeRangeEmptinessQuery {
-                tenant: tenant.clone(),
-                start_ms: silence.confirmed_ms,
-                end_ms,
-                is_confirmed,
-            };
+            let query =
+                ProfileAbsenceQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
             if !self.is_silent(query).await {
                 return None;
             }
@@ -84,7 +79,7 @@ impl Ruler {
         Some(pause)
     }
 
-    async fn is_silent(&self, query: TimeRangeEmptinessQuery) -> bool {
+    async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
         let _turn = self.turns.acquire().await;
         tokio::select! {
             biased;

@@ -5,7 +5,9 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::Request;
 use flamelake_config::Limits;
-use flamelake_formats::{AppName, DecodeLimits, IngestQueryParams, ProfileFileFormat, PushSeries, decode_profile_body};
+use flamelake_formats::{
+    AppName, DecodeLimits, IncomingSeries, IngestQueryParams, ProfileFileFormat, decode_profile_body,
+};
 use flamelake_model::ErrorCode;
 use flamelake_rpc::TenancyMode;
 use flamelake_testkit::{FakeClock, ProfileBuilder};
@@ -29,7 +31,7 @@ fn flame_graph(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, String> {
     };
     let decoded = decode_profile_body(file, "", Some(ProfileFileFormat::Flamebearer), &source, limits)
         .map_err(|refused| refused.to_string())?;
-    let pprof = |mut series: PushSeries| series.profiles.remove(0).content.into_pprof();
+    let pprof = |mut series: IncomingSeries| series.profiles.remove(0).content.into_pprof();
     Ok(decoded
         .series
         .into_iter()

@@ -10,7 +10,7 @@ use flamelake_pprof::{ProfileDecoder, ProfileLimits};
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_symbols::FilterProgress;
-use flamelake_symbols::{FilteredSymbols, StackFilterLocationMatcher, SymbolSource as _, SymbolTable};
+use flamelake_symbols::{FilteredCallTree, StackFilterLocationMatcher, SymbolSource as _, SymbolTable};
 
 use super::{FILE_BYTES_MAX, UploadedPprofProfile};
 
@@ -126,7 +126,7 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &ProfileFrame, names: &Names)
 
 /// The function names in the stacks of one profile, after the stack filter has been applied.
 struct Names {
-    symbols: FilteredSymbols,
+    symbols: FilteredCallTree,
     stack_ids: Vec<u32>,
 }
 
@@ -135,12 +135,12 @@ impl Names {
         let memory = RequestMemoryAccount::current();
         let mut table = SymbolTable::new();
         let mut stack_ids = Vec::new();
-        let bytes = count_nodes(frame) * (NODE_BYTES + StackFilterLocationMatcher::SCRATCH_MEMORY_BYTES_PER_STACK);
+        let bytes = count_nodes(frame) * (NODE_BYTES + StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK);
         memory.reserve_bytes(bytes)?;
         table.intern_profile_symbols(frame, &mut stack_ids);
         let snapshot = table.snapshot();
         let mut matcher = StackFilterLocationMatcher::new(&snapshot, filter, "");
-        while matcher.match_batch_and_report_if_more() == FilterProgress::Unfinished {
+        while matcher.evaluate_next_batch() == FilterProgress::Unfinished {
             if !filter.rules.is_empty() && is_late() {
                 let why = format!(
                     "the filter of stacks took longer than {FILTER_TIME_MAX:?}: use simpler regular expressions"
@@ -148,7 +148,7 @@ impl Names {
                 return Err(StatusError::invalid_argument(why));
             }
         }
-        let symbols = FilteredSymbols::new(&matcher);
+        let symbols = FilteredCallTree::new(&matcher);
         memory.release_bytes(bytes);
         Ok(Self { symbols, stack_ids })
     }
@@ -169,7 +169,7 @@ impl Names {
 /// stack.
 fn count_nodes(frame: &ProfileFrame) -> usize {
     let mut stacks: Vec<&[u32]> =
-        (0..frame.stack_ends.len() as u32).map(|stack| frame.stack(stack)).chain([&[][..]]).collect();
+        (0..frame.stack_ends.len() as u32).map(|stack| frame.locations_of_stack(stack)).chain([&[][..]]).collect();
     stacks.sort_unstable_by(|one, other| one.iter().rev().cmp(other.iter().rev()));
     let new_locations = stacks.windows(2).flat_map(|pair| {
         let shared = pair[0].iter().rev().zip(pair[1].iter().rev()).take_while(|(one, other)| one == other).count();

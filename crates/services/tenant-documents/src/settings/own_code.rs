@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::OwnCodeRuleStore;
-use flamelake_model::stack_filter::{CODE_OWNERSHIP_SETTING_NAME_PREFIX, StackFilter};
+use flamelake_model::stack_filter::{OWN_CODE_SETTING_PREFIX, StackFilter};
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use parking_lot::Mutex;
 
@@ -32,8 +32,8 @@ impl OwnCodeRuleStore for TenantSettingsService {
         // Skip invalid values, which earlier releases accepted without validation.
         let parsed = self.load(tenant).await?.into_iter().filter_map(|(name, stored)| {
             Some((
-                name.strip_prefix(CODE_OWNERSHIP_SETTING_NAME_PREFIX)?.to_owned(),
-                StackFilter::from_own_or_library_rules(&stored.value).ok()?,
+                name.strip_prefix(OWN_CODE_SETTING_PREFIX)?.to_owned(),
+                StackFilter::parse_code_origin_overrides(&stored.value).ok()?,
             ))
         });
         let found = Arc::new(parsed.collect());

@@ -39,7 +39,7 @@ pub struct PartitionDataToRead {
 /// How a query reads samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SampleReadMode {
-    /// The query needs only the sum per stack. It calls [`BlockReader::read_summed_samples`], which can use precomputed sums (rollups).
+    /// The query needs only the sum per stack. It calls [`BlockReader::read_samples_using_rollups`], which can use precomputed sums (rollups).
     Summed,
     /// The query needs the samples of each profile. It calls [`BlockReader::read_sample_batches`] with these columns.
     Each(OptionalSampleColumns),
@@ -58,7 +58,7 @@ const PROFILE_BYTES: u64 = 32;
 #[derive(Debug, Default)]
 #[must_use]
 #[expect(dead_code, reason = "holding them is their use")]
-pub struct ReadAheadGuard {
+pub struct PrefetchedBuffers {
     bytes: Vec<Arc<Prefetch>>,
     windows: Vec<Arc<Windows>>,
 }
@@ -163,7 +163,7 @@ impl BlockReader {
         &self,
         partition_numbers: &[u16],
         data_to_read: PartitionDataToRead,
-    ) -> Result<ReadAheadGuard, ReadError> {
+    ) -> Result<PrefetchedBuffers, ReadError> {
         self.fetch_all_ahead(self.table_rows(partition_numbers, data_to_read)?).await
     }
 
@@ -254,7 +254,7 @@ impl BlockReader {
         &self,
         partition_numbers: &[u16],
         data_to_read: PartitionDataToRead,
-    ) -> Result<ReadAheadGuard, ReadError> {
+    ) -> Result<PrefetchedBuffers, ReadError> {
         let index = PartitionDataToRead { symbols: None, functions: false, ..data_to_read };
         // Skip partitions whose series are cached. The query can match their labels at once, and then fetch only the profiles that it
         // needs.
@@ -285,10 +285,10 @@ impl BlockReader {
         Ok(try_join_all(sizes).await?.into_iter().fold(0, u64::saturating_add))
     }
 
-    pub(super) async fn fetch_all_ahead(&self, wanted: Vec<TableRows>) -> Result<ReadAheadGuard, ReadError> {
+    pub(super) async fn fetch_all_ahead(&self, wanted: Vec<TableRows>) -> Result<PrefetchedBuffers, ReadError> {
         let fetched = try_join_all(wanted.iter().map(|rows| self.fetch_table_ahead(rows))).await?;
         let (bytes, windows): (Vec<_>, Vec<_>) = fetched.into_iter().unzip();
-        Ok(ReadAheadGuard { bytes: bytes.into_iter().flatten().collect(), windows })
+        Ok(PrefetchedBuffers { bytes: bytes.into_iter().flatten().collect(), windows })
     }
 
     async fn fetch_table_ahead(&self, wanted: &TableRows) -> Result<(Vec<Arc<Prefetch>>, Arc<Windows>), ReadError> {

@@ -125,7 +125,7 @@ impl BlockFile {
         let key = format!("{}{}", self.folder, self.meta.name);
         match self.fetch_checked(&key, wanted).await {
             // The copy in the local disk cache may be damaged while the block is intact. Evict it and try once more.
-            Err(ReadError::Damaged { .. }) if self.bucket.evict_from_local_cache(&key, self.meta.bytes).await => {
+            Err(ReadError::Damaged { .. }) if self.bucket.try_evict_from_disk_cache(&key, self.meta.bytes).await => {
                 self.fetch_checked(&key, wanted).await
             }
             fetched => fetched,

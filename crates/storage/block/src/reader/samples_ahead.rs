@@ -8,7 +8,7 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_runtime::boxed;
 
-use super::ahead::{PartitionDataToRead, ReadAheadGuard, SampleReadMode, TableRows, push, try_reserve};
+use super::ahead::{PartitionDataToRead, PrefetchedBuffers, SampleReadMode, TableRows, push, try_reserve};
 use super::cached_samples::group_by_run;
 use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
@@ -87,11 +87,11 @@ impl SampleFetchPlan {
 
     /// Fetches the uncached samples of the partitions `partition_numbers`, which must be ascending.
     #[boxed]
-    pub async fn fetch_uncached_samples(
+    pub async fn prefetch_samples(
         &self,
         reader: &BlockReader,
         partition_numbers: &[u16],
-    ) -> Result<ReadAheadGuard, ReadError> {
+    ) -> Result<PrefetchedBuffers, ReadError> {
         reader.fetch_all_ahead(self.table_rows(reader, partition_numbers).await?).await
     }
 
@@ -127,7 +127,7 @@ impl SampleFetchPlan {
 
 impl BlockReader {
     /// Whether a query needs samples of these partitions that are not cached.
-    pub fn needs_uncached_samples(
+    pub fn has_uncached_samples(
         &self,
         partition_numbers: &[u16],
         read_mode: SampleReadMode,
@@ -171,7 +171,7 @@ impl BlockReader {
     /// calls [`read_service_rollups`](Self::read_service_rollups) once per time interval in `bucketed_range`. The samples of
     /// individual series are fetched only for the times that these sums do not cover.
     #[boxed]
-    pub async fn plan_fetching_sums_per_service(
+    pub async fn plan_service_rollup_fetch(
         &self,
         series_by_partition: &[PartitionSeries<'_>],
         bucketed_range: BucketedTimeRange,
@@ -210,7 +210,7 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Returns the rows that [`read_sample_batches`](Self::read_sample_batches) and [`read_summed_samples`](Self::read_summed_samples) will
+    /// Returns the rows that [`read_sample_batches`](Self::read_sample_batches) and [`read_samples_using_rollups`](Self::read_samples_using_rollups) will
     /// have to fetch, because they are not cached.
     async fn missing_rows(
         &self,

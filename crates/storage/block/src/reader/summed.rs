@@ -22,7 +22,7 @@ const KEPT_SUMS_MAX: u64 = 256 * 1024;
 impl BlockReader {
     /// Like [`read_sample_batches`](Self::read_sample_batches) without the span and trace ids, but reads rollups where possible. Each
     /// rollup is passed to `sink` as one profile at the start of its time interval. Rollups and profiles come in no particular order.
-    pub async fn read_summed_samples(
+    pub async fn read_samples_using_rollups(
         &self,
         partition_number: u16,
         series_indexes: &[u32],

@@ -60,7 +60,7 @@ impl BlockReader {
         Ok((at, first..first + u64::from(tables.push_sections[at])))
     }
 
-    /// Like [`read_summed_samples`](Self::read_summed_samples), but reads sums that were precomputed for the whole service. They include
+    /// Like [`read_samples_using_rollups`](Self::read_samples_using_rollups), but reads sums that were precomputed for the whole service. They include
     /// every series with the same profile type as the given series.
     ///
     /// Returns the time ranges that these sums do not cover. The caller must read those from the individual series.

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 
 use arrow_array::Int64Array;
-use flamelake_model::coverage::{ConsecutivePushesSummary, PROCESS_POOL_WEIGHT_SCALE};
+use flamelake_model::coverage::{ConsecutivePushesSummary, POOL_WEIGHT_FIXED_POINT_SCALE};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_snapshot_series, label_name};
+use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_gauge_series, label_name};
 
 use super::column::{Column, part_column, values};
 use crate::sums::{POOL_MS_MIN, ProfileTotalsRow, ProfileTotalsSectionKind, SECTIONS};
@@ -61,11 +61,11 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     let mut of_pools = Vec::new();
     for pool in pushes.find_pools() {
         let first = pool.processes[0][0];
-        let weight = (pool.weighted_cost / pool.cost * PROCESS_POOL_WEIGHT_SCALE).round() as i64;
+        let weight = (pool.weighted_cost / pool.cost * POOL_WEIGHT_FIXED_POINT_SCALE).round() as i64;
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
-            let summary = ConsecutivePushesSummary::from_push(0, weight);
+            let summary = ConsecutivePushesSummary::from_single_profile(0, weight);
             for own in &pool.processes {
                 members.extend(own.iter().map(|&series| ProfileTotalsRow {
                     series,
@@ -142,10 +142,7 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
         let own = by_type
-            .entry((
-                empty_profile::profile_type_of_series(labels),
-                labels.get(label_name::LABEL_MARKING_DROPPED_STACKS),
-            ))
+            .entry((empty_profile::profile_type_of_series(labels), labels.get(label_name::SAMPLED_OUT_MARKER)))
             .or_default();
         own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
     }
@@ -164,7 +161,8 @@ impl Pushes<'_> {
     /// Returns one unmerged row for each profile of a series.
     fn rows_of(&self, series: u32) -> impl Iterator<Item = ProfileTotalsRow> {
         self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
-            let summary = ConsecutivePushesSummary::from_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
+            let summary =
+                ConsecutivePushesSummary::from_single_profile(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
             ProfileTotalsRow { series, owner, summary, total: row.total }
         })
     }
@@ -224,8 +222,8 @@ impl Pushes<'_> {
     /// that each profile lasts at most about a minute, and ends about when the next begins.
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
-            is_snapshot_series(labels)
-                || [label_name::LABEL_MARKING_DROPPED_STACKS, label_name::SAMPLING_RULE]
+            is_gauge_series(labels)
+                || [label_name::SAMPLED_OUT_MARKER, label_name::SAMPLING_RULE]
                     .iter()
                     .any(|name| labels.get(name).is_some())
         };

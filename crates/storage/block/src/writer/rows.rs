@@ -3,7 +3,7 @@
 use arrow_array::builder::FixedSizeBinaryBuilder;
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
 use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
-use flamelake_model::{FastDivisorForMultiples, Labels, common_divisor, label_name};
+use flamelake_model::{FastDivisorForMultiples, Labels, greatest_common_divisor, label_name};
 
 use super::column::{Column, Run, labels_builder, part_column, push_run, values};
 use super::preorder::DROPPED;
@@ -107,7 +107,7 @@ impl SeriesWriter {
     pub(super) fn write(&mut self, mut rows: RowsOfOneSeries, new_stacks: &[u32], sink: &mut dyn FnMut(Vec<Column>)) {
         rows.profiles.sort_by_key(|row| (row.time_ns, row.id));
         let scale = scale(&rows.values);
-        self.start_series(&rows, scale.get());
+        self.start_series(&rows, scale.value());
         for row in &rows.profiles {
             self.write_profile(row, &rows, scale, new_stacks);
             if self.samples.stack.len() >= BATCH_ROWS {
@@ -116,7 +116,7 @@ impl SeriesWriter {
             }
         }
         if let Some(rollups) = &mut self.rollups {
-            rollups.end_series(self.series.labels.len() as u32 - 1, scale.get());
+            rollups.end_series(self.series.labels.len() as u32 - 1, scale.value());
         }
     }
 
@@ -172,13 +172,13 @@ impl SeriesWriter {
         push_run(&mut samples.profile, profile, range.len());
         samples.add_spans(&self.order, rows);
         samples.stack.extend(self.order.iter().map(|key| (key >> 32) as u32));
-        samples.value.extend(self.order.iter().map(|key| scale.divide(rows.values[*key as u32 as usize])));
+        samples.value.extend(self.order.iter().map(|key| scale.divide_exact(rows.values[*key as u32 as usize])));
         let written = samples.stack.len() - range.len();
         if let Some(rollups) = &mut self.service_rollups {
-            rollups.add(row.time_ns, scale.get(), &samples.stack[written..], &samples.value[written..]);
+            rollups.add(row.time_ns, scale.value(), &samples.stack[written..], &samples.value[written..]);
         }
         if let Some(rollups) = &mut self.rollups {
-            rollups.add(row.time_ns, scale.get(), &samples.stack[written..], &samples.value[written..]);
+            rollups.add(row.time_ns, scale.value(), &samples.stack[written..], &samples.value[written..]);
         }
         push_run(&mut self.profiles.series, series, 1);
         self.profiles.first_sample.push(self.first_sample + self.samples_done);
@@ -317,7 +317,7 @@ fn labels_column(series: &[Labels]) -> Column {
 
 /// Returns the greatest common divisor of all values, at least 1. Values are stored divided by it, which makes them smaller without loss.
 fn scale(values: &[i64]) -> FastDivisorForMultiples {
-    FastDivisorForMultiples::new(common_divisor(values.iter().copied()))
+    FastDivisorForMultiples::new(greatest_common_divisor(values.iter().copied()))
 }
 
 #[cfg(test)]
@@ -335,7 +335,7 @@ mod tests {
             (&[-6, 9], 3),
             (&[i64::MAX], i64::MAX),
         ] {
-            assert_eq!(scale(values).get(), expected, "{values:?}");
+            assert_eq!(scale(values).value(), expected, "{values:?}");
         }
     }
 }

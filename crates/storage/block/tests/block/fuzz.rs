@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta};
 use flamelake_block::reader::{BlockReader, ReadError};
-use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock, block_folder};
+use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block_folder};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_object_storage::Bucket;
@@ -32,7 +32,7 @@ fn small_block() -> FinishedBlock {
     }
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    let identity = BlockIdAndOrigin { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources };
+    let identity = BlockProvenance { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources };
     let block = writer.finish(identity).unwrap();
     assert!(block.meta.partitions.iter().any(|partition| !partition.tables.rollups.is_empty()), "there are rollups");
     block
@@ -94,7 +94,7 @@ async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError>
                 out.push(format!("{value} {}", names(&*functions, *stack)));
             }
         };
-        reader.read_summed_samples(part, &all, from, TimestampNs(i64::MAX - 1), &mut sums).await?;
+        reader.read_samples_using_rollups(part, &all, from, TimestampNs(i64::MAX - 1), &mut sums).await?;
     }
     Ok(out)
 }

@@ -24,7 +24,7 @@ async fn sums(reader: &BlockReader, series: &[u32], rolled: bool) -> Sums {
     let from = TimestampNs(0);
     let to = TimestampNs(i64::MAX);
     match rolled {
-        true => reader.read_summed_samples(0, series, from, to, &mut sink).await.unwrap(),
+        true => reader.read_samples_using_rollups(0, series, from, to, &mut sink).await.unwrap(),
         false => {
             reader.read_sample_batches(0, series, from, to, OptionalSampleColumns::default(), &mut sink).await.unwrap()
         }

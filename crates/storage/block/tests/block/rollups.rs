@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::PartitionSeries;
 use flamelake_block::partition::PartitionRows;
+use flamelake_block::reader::PartitionSeries;
 use flamelake_block::reader::{BlockReader, SampleReadMode};
-use flamelake_block::writer::{BlockIdAndOrigin, BlockWriter, FinishedBlock};
+use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use proptest::prelude::*;
@@ -22,7 +22,7 @@ fn finish(mut writer: BlockWriter, rows: Vec<PartitionRows>) -> FinishedBlock {
     rows.into_iter().for_each(|rows| writer.write_partition(rows).unwrap());
     let log_ranges = Vec::new();
     let sources = Vec::new();
-    writer.finish(BlockIdAndOrigin { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
+    writer.finish(BlockProvenance { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
 }
 
 /// Returns the sums by series and stack, and the number of rows that were read.
@@ -43,7 +43,7 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
     let from = TimestampNs(from);
     let to = TimestampNs(to);
     if rolled {
-        reader.read_summed_samples(0, &series, from, to, &mut sink).await.unwrap();
+        reader.read_samples_using_rollups(0, &series, from, to, &mut sink).await.unwrap();
     } else {
         reader.read_sample_batches(0, &series, from, to, OptionalSampleColumns::default(), &mut sink).await.unwrap();
     }
@@ -151,8 +151,7 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
         }
         vec![rows]
     };
-    let long =
-        finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_multi_hour_sample_sums(), over_two_days());
+    let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_rollups(), over_two_days());
     let long = store(&long.files).await;
     let short = store(&with_rollups(over_two_days()).files).await;
     let long = open(&long).await.unwrap();

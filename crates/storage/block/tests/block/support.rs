@@ -6,7 +6,7 @@ use bytes::Bytes;
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
 use flamelake_block::reader::{BlockReader, ReadError};
-use flamelake_block::writer::{BlockIdAndOrigin, FinishedBlock, block_folder, write_block};
+use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
@@ -139,7 +139,7 @@ fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &m
 
 pub(crate) fn write(partitions: Vec<PartitionRows>) -> FinishedBlock {
     let identity =
-        BlockIdAndOrigin { ulid: ULID, tenant: tenant(), level: 0, log_ranges: Vec::new(), sources: Vec::new() };
+        BlockProvenance { ulid: ULID, tenant: tenant(), level: 0, log_ranges: Vec::new(), sources: Vec::new() };
     write_block(identity, partitions.into_iter()).unwrap()
 }
 

@@ -15,7 +15,7 @@ use crate::select::{Candidate, Selection};
 
 /// Why the files of a block are kept although the catalog does not list the block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ReasonToKeepUnlistedBlock {
+pub enum OrphanBlockKeepReason {
     /// The block's `block.json` is damaged or was written by a later release.
     Unreadable(String),
     /// Files that the block's `block.json` lists are missing or have the wrong size.
@@ -38,7 +38,7 @@ pub enum ReasonToKeepUnlistedBlock {
     HoldsDeletedRows(Ulid),
 }
 
-impl fmt::Display for ReasonToKeepUnlistedBlock {
+impl fmt::Display for OrphanBlockKeepReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable(reason) => write!(f, "the block's block.json cannot be used: {reason}"),
@@ -100,7 +100,7 @@ pub(crate) struct Audit {
     /// The blocks in `garbage` that are duplicates. Each comes with the ids of the other blocks that are expected to contain its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
     /// Blocks that the catalog does not list but that are not safe to delete, each with the reason.
-    pub(crate) kept: BTreeMap<Ulid, ReasonToKeepUnlistedBlock>,
+    pub(crate) kept: BTreeMap<Ulid, OrphanBlockKeepReason>,
     /// The blocks that must be rewritten without their deleted rows before they can be added to the catalog. Each comes with the id of the
     /// delete request.
     pub(crate) to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
@@ -146,10 +146,8 @@ impl Audit {
         for (block, description) in found.iter().filter(|(block, _)| !state.lists_block(**block)) {
             let reason = match description {
                 StoredMeta::Read(_) => continue,
-                StoredMeta::Unreadable(reason) => Some(ReasonToKeepUnlistedBlock::Unreadable(reason.clone())),
-                StoredMeta::Absent => {
-                    state.unexplained.contains(block).then_some(ReasonToKeepUnlistedBlock::Unexplained)
-                }
+                StoredMeta::Unreadable(reason) => Some(OrphanBlockKeepReason::Unreadable(reason.clone())),
+                StoredMeta::Absent => state.unexplained.contains(block).then_some(OrphanBlockKeepReason::Unexplained),
             };
             match reason {
                 _ if erasures.deleted.contains_key(block) => drop(audit.garbage.insert(*block, GarbageReason::Deleted)),
@@ -208,10 +206,10 @@ impl Audit {
         match erasures.deleted.get(&meta.ulid) {
             _ if *is_live => self.displaced.push(meta.ulid),
             Some(_) if is_needed && !is_complete => {
-                drop(self.kept.insert(meta.ulid, ReasonToKeepUnlistedBlock::Incomplete))
+                drop(self.kept.insert(meta.ulid, OrphanBlockKeepReason::Incomplete))
             }
             Some(delete) if is_needed => {
-                self.kept.insert(meta.ulid, ReasonToKeepUnlistedBlock::HoldsDeletedRows(*delete));
+                self.kept.insert(meta.ulid, OrphanBlockKeepReason::HoldsDeletedRows(*delete));
                 self.to_rewrite.push((Arc::clone(meta), *delete));
             }
             _ => drop(self.garbage.insert(meta.ulid, GarbageReason::Deleted)),
@@ -233,28 +231,25 @@ impl Audit {
             }
             None
         } else if evidence.state.removed.contains_key(&meta.ulid) {
-            (!is_replaced).then_some(ReasonToKeepUnlistedBlock::SuccessorMissing)
+            (!is_replaced).then_some(OrphanBlockKeepReason::SuccessorMissing)
         } else if is_replaced {
             self.garbage.insert(meta.ulid, GarbageReason::Duplicate);
             self.duplicates.push((Arc::clone(meta), successors));
             None
         } else if !self.inventory.is_complete(meta) {
-            Some(ReasonToKeepUnlistedBlock::Incomplete)
+            Some(OrphanBlockKeepReason::Incomplete)
         } else if let Some(reason) = evidence.erasures.unreadable.get(&meta.ulid) {
-            Some(ReasonToKeepUnlistedBlock::NotComparable(reason.clone()))
+            Some(OrphanBlockKeepReason::NotComparable(reason.clone()))
         } else if !is_eligible && is_non_final_block_of_flush(meta) {
-            Some(ReasonToKeepUnlistedBlock::FlushIncomplete)
+            Some(OrphanBlockKeepReason::FlushIncomplete)
         } else {
-            Some(ReasonToKeepUnlistedBlock::PartlyHeld)
+            Some(OrphanBlockKeepReason::PartlyHeld)
         };
         self.kept.extend(reason.map(|reason| (meta.ulid, reason)));
     }
 
     fn partly_held(&self) -> impl Iterator<Item = Ulid> + '_ {
-        self.kept
-            .iter()
-            .filter(|(_, reason)| **reason == ReasonToKeepUnlistedBlock::PartlyHeld)
-            .map(|(block, _)| *block)
+        self.kept.iter().filter(|(_, reason)| **reason == OrphanBlockKeepReason::PartlyHeld).map(|(block, _)| *block)
     }
 
     /// Returns the merged blocks in the catalog that partly overlap a block which the catalog does not list. The unlisted block cannot be

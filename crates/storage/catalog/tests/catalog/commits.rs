@@ -223,7 +223,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
             let catalog = store_on(&bucket, SystemClock::shared());
             let state = catalog.load(&tenant()).await.unwrap();
             assert_eq!((state.blocks.len(), state.last_flushed_segment(LOG)), if is_gone { (5, 5) } else { (6, 6) });
-            assert_eq!(catalog.uncommitted_blocks(&tenant(), &state).await.unwrap().len(), usize::from(is_gone));
+            assert_eq!(catalog.list_uncommitted_uploads(&tenant(), &state).await.unwrap().len(), usize::from(is_gone));
             assert!(state.lost.is_empty(), "{version} {cut:?}: {:?}", state.lost);
             if !is_gone {
                 assert_eq!(state.blocks, before.blocks, "{version} {cut:?}");

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, WriteAheadLogRange};
-use flamelake_catalog::IngestersToQuery;
 use flamelake_catalog::CleanupOnset;
+use flamelake_catalog::IngestersToQuery;
 use flamelake_catalog::{
     CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, CleanupReason, Commit, GarbageCollectionReport,
-    ReasonToKeepUnlistedBlock, RemovalReason, Ulid,
+    OrphanBlockKeepReason, RemovalReason, Ulid,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -290,15 +290,11 @@ async fn what_cannot_be_judged_is_kept_and_named() {
     let overlapping = old.upload(7, 20, &[]).await.ulid;
     assert_eq!(old.sweep_for_days().await, GarbageCollectionReport { kept: 4, ..GarbageCollectionReport::default() });
     let kept = old.catalog.verify(&tenant()).await.unwrap().kept;
-    assert!(matches!(kept[&live[0]], ReasonToKeepUnlistedBlock::Unreadable(_)), "{kept:?}");
+    assert!(matches!(kept[&live[0]], OrphanBlockKeepReason::Unreadable(_)), "{kept:?}");
     let others = [live[1], live[2], overlapping].map(|block| kept[&block].clone());
     assert_eq!(
         others,
-        [
-            ReasonToKeepUnlistedBlock::Unexplained,
-            ReasonToKeepUnlistedBlock::Incomplete,
-            ReasonToKeepUnlistedBlock::PartlyHeld
-        ]
+        [OrphanBlockKeepReason::Unexplained, OrphanBlockKeepReason::Incomplete, OrphanBlockKeepReason::PartlyHeld]
     );
     assert_eq!(old.stored().await.len(), 5);
 }
@@ -413,14 +409,18 @@ async fn empty_folders_are_no_blocks() {
 #[tokio::test]
 async fn a_repair_says_that_marks_were_lost() {
     let mut installation = Installation::after_days(2).await;
-    let mark = installation.catalog.new_unflushed_log_marker(LOG);
-    installation.commit(Commit::for_markers_of_unflushed_rows(std::slice::from_ref(&mark), &[])).await;
+    let mark = installation.catalog.generate_unflushed_rows_marker(LOG);
+    installation.commit(Commit::from_marker_changes(std::slice::from_ref(&mark), &[])).await;
     for _ in 0..4 {
         installation.flush().await;
     }
     installation.restart();
     let state = installation.state().await;
-    assert_eq!(state.ingesters_with_unflushed_rows(), IngestersToQuery::Only(["one"].into()), "the mark is in a checkpoint");
+    assert_eq!(
+        state.ingesters_with_unflushed_rows(),
+        IngestersToQuery::Only(["one"].into()),
+        "the mark is in a checkpoint"
+    );
     assert_eq!(state.covered.keys().collect::<Vec<_>>(), [LOG]);
     installation.lose("tenants/t/catalog/", |_| true).await;
     installation.restart();
@@ -432,9 +432,8 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     for has_later_commit in [false, true] {
         let installation = Installation::new();
         installation.flush().await;
-        let [lost, kept] = ["lost/1", "kept/1"].map(|log| {
-            Commit::for_markers_of_unflushed_rows(&[installation.catalog.new_unflushed_log_marker(log)], &[])
-        });
+        let [lost, kept] = ["lost/1", "kept/1"]
+            .map(|log| Commit::from_marker_changes(&[installation.catalog.generate_unflushed_rows_marker(log)], &[]));
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);

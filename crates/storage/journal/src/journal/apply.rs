@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::{DurableEntrySink, PendingPush};
+use super::{CommittedEntryListener, PendingPush};
 use crate::JournalError;
 
 /// A message from the task that writes the log to the task that loads segments into memory. It says that a new log has begun, or that a
@@ -15,7 +15,7 @@ pub(super) enum DurableEvent {
     Segment { log: String, seq: u64, waiting: Vec<PendingPush> },
 }
 
-pub(super) async fn run(apply: Arc<dyn DurableEntrySink>, mut durable: mpsc::Receiver<DurableEvent>) {
+pub(super) async fn run(apply: Arc<dyn CommittedEntryListener>, mut durable: mpsc::Receiver<DurableEvent>) {
     while let Some(durable) = durable.recv().await {
         match durable {
             DurableEvent::Epoch { log } => apply.epoch_began(&log),
@@ -24,7 +24,7 @@ pub(super) async fn run(apply: Arc<dyn DurableEntrySink>, mut durable: mpsc::Rec
     }
 }
 
-async fn apply_segment(apply: &Arc<dyn DurableEntrySink>, log: String, seq: u64, waiting: Vec<PendingPush>) {
+async fn apply_segment(apply: &Arc<dyn CommittedEntryListener>, log: String, seq: u64, waiting: Vec<PendingPush>) {
     let mut entries = Vec::with_capacity(waiting.len());
     let mut acknowledge = Vec::with_capacity(waiting.len());
     for PendingPush { entry, attachment, done, bytes_permit, slot_permit } in waiting {

@@ -12,7 +12,7 @@ use ulid::Ulid;
 
 use super::apply::DurableEvent;
 use super::collect::Group;
-use super::{OpenEpoch, PendingPush, SegmentPossiblyMissedByTakeover, Shared};
+use super::{OpenEpoch, PendingPush, Shared, UnconfirmedSegment};
 use crate::JournalError;
 use crate::log::{LogId, LogStore, SegmentPutError};
 use crate::segment::PackedBody;
@@ -101,7 +101,7 @@ impl Writer {
                 let id = open.id.clone();
                 let last = *last;
                 let entries = waiting.iter().map(|waiting| waiting.entry.clone()).collect();
-                *self.shared.late.lock() = Some(SegmentPossiblyMissedByTakeover { seq, entries });
+                *self.shared.late.lock() = Some(UnconfirmedSegment { seq, entries });
                 self.end(id, last, &error);
                 Err(error)
             }

@@ -221,7 +221,7 @@ async fn an_entry_is_written_even_if_its_caller_goes_away() {
 async fn limits_have_answers() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path(), &LogFileFaults::default()).await;
-    let head: Arc<dyn flamelake_journal::DurableEntrySink> = Arc::new(suite::RecordingEntrySink::default());
+    let head: Arc<dyn flamelake_journal::CommittedEntryListener> = Arc::new(suite::RecordingEntrySink::default());
     let config = flamelake_journal::JournalConfig {
         queue_bytes: ByteSize(4 << 10),
         bytes_max: ByteSize(300),

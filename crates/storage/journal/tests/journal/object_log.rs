@@ -8,7 +8,7 @@ use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
 use flamelake_journal::{
-    BucketLogStore, JournalError, JournalMetrics, LogId, LogStore, StoredLogReader, WriteAheadLogSegment,
+    BucketLogStore, JournalError, JournalMetrics, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment,
     open_replayable_logs, suite,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -145,7 +145,7 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     // number of a deleted segment, and must be ignored.
     journal.delete_flushed_segments(4).await.unwrap();
     bucket.put(&key(3), WriteAheadLogSegment::encode_end_of_log_marker("one", id.epoch, 3)).await.unwrap();
-    let epoch = StoredLogReader::open(&store, id.clone()).await.unwrap();
+    let epoch = ReplayableLogHandle::open(&store, id.clone()).await.unwrap();
     assert_eq!(epoch.seal().await.unwrap(), 7, "the void one does not count");
     let seqs: Vec<u64> = seal_log_and_read_entries(&epoch, 0).await.into_iter().map(|(seq, _)| seq).collect();
     assert_eq!(seqs, [5, 6, 7]);
@@ -181,7 +181,7 @@ async fn a_short_log_is_read_with_few_requests_at_once_and_a_long_one_with_many(
         );
         faults.inject_for_matching_keys(StorageOperation::Get, "", 0, 10_000, StorageFault::Delay(ROUND_TRIP));
         let clock = TokioClock::shared();
-        let epoch = StoredLogReader::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
+        let epoch = ReplayableLogHandle::open(&store_on(&bucket, Arc::clone(&clock)), id).await.unwrap();
         assert_eq!(
             futures::StreamExt::count(epoch.read_segments_after(0).await.unwrap()).await,
             0,
@@ -243,9 +243,9 @@ async fn a_tombstone_outlives_its_log() {
     journal.close().await;
     let store = store_on(&bucket, clock.to_shared_clock());
     let epochs = open_replayable_logs(&store, "one", None).await.unwrap();
-    assert_eq!(epochs[0].try_purge().await.unwrap(), LogDeletionOutcome::Incomplete);
+    assert_eq!(epochs[0].try_delete().await.unwrap(), LogDeletionOutcome::Incomplete);
     assert_eq!(bucket.list("log/").await.unwrap().len(), 1, "the tombstone");
     clock.advance(KEEP + Duration::from_secs(60));
-    assert_eq!(epochs[0].try_purge().await.unwrap(), LogDeletionOutcome::Complete);
+    assert_eq!(epochs[0].try_delete().await.unwrap(), LogDeletionOutcome::Complete);
     assert!(open_replayable_logs(&store, "one", None).await.unwrap().is_empty());
 }

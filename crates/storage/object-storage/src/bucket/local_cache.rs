@@ -1,7 +1,7 @@
 //! A local disk cache in front of the bucket. It keeps pages of immutable objects between reads and across restarts.
 //!
 //! The cache only saves requests. If it is full, slow, unwritable or modified by another program, reads fall back to the bucket. Callers
-//! must verify the bytes that they get, and call [`Bucket::evict_from_local_cache`] if they are wrong.
+//! must verify the bytes that they get, and call [`Bucket::try_evict_from_disk_cache`] if they are wrong.
 //!
 //! Pages are evicted when space is needed, the least recently used first. A full cache may also refuse a page that is rarely read. Pages
 //! expire [`ObjectDiskCacheConfig::age_max`] after they were fetched, which limits how long data that was deleted from the bucket stays
@@ -435,9 +435,9 @@ mod tests {
         assert_eq!(world.files().len(), 1, "what is no page is removed");
         // If a page has the right length but wrong content, the reader notices and has it evicted.
         let bucket = world.bucket.clone().with_local_cache(cache.clone());
-        assert!(bucket.evict_from_local_cache(KEY, world.content.len() as u64).await);
+        assert!(bucket.try_evict_from_disk_cache(KEY, world.content.len() as u64).await);
         assert!(world.files().is_empty());
-        assert!(!world.bucket.evict_from_local_cache(KEY, 1).await);
+        assert!(!world.bucket.try_evict_from_disk_cache(KEY, 1).await);
     }
 
     #[tokio::test]

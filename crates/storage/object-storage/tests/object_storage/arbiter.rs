@@ -16,7 +16,7 @@ use flamelake_object_storage::{
     Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError, PutOutcome, RetryPolicy, S3Config,
     StorageConfig,
 };
-use flamelake_ring::{EtcdConfig, EtcdFirstWriterWinsRegistry, RingConfig};
+use flamelake_ring::{EtcdConfig, EtcdNameClaims, RingConfig};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::EtcdProcess;
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
@@ -222,12 +222,12 @@ async fn a_name_bound_to_bytes_that_are_gone_is_free() {
 
 /// The etcd arbiter, as the server uses it.
 #[derive(Debug)]
-struct EtcdArbiter(EtcdFirstWriterWinsRegistry);
+struct EtcdArbiter(EtcdNameClaims);
 
 #[async_trait]
 impl ConcurrentWriteArbiter for EtcdArbiter {
     async fn bind(&self, name: &str, holder: &str) -> Result<String, ConcurrentWriteArbiterError> {
-        Ok(self.0.claim_name_and_return_winner(name, holder).await?)
+        Ok(self.0.claim_or_get_owner(name, holder).await?)
     }
 
     async fn release(&self, name: &str, holder: &str) -> Result<(), ConcurrentWriteArbiterError> {
@@ -242,7 +242,7 @@ impl ConcurrentWriteArbiter for EtcdArbiter {
 fn names(etcd: &EtcdProcess) -> Arc<dyn ConcurrentWriteArbiter> {
     let etcd = EtcdConfig { endpoints: vec![etcd.endpoint()], ..EtcdConfig::default() };
     let config = RingConfig { etcd, ..RingConfig::default() };
-    Arc::new(EtcdArbiter(EtcdFirstWriterWinsRegistry::new(&config, SystemClock::shared()).unwrap()))
+    Arc::new(EtcdArbiter(EtcdNameClaims::new(&config, SystemClock::shared()).unwrap()))
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {

@@ -12,7 +12,8 @@ use futures::future::try_join_all;
 
 /// Opens the bucket of `store`. The flags `more` override those of the store.
 fn open(store: &TestObjectStore, more: &[&str]) -> Bucket {
-    let flags: Vec<String> = store.server_flags().chain(more.iter().copied()).map(|flag| format!("--{flag}")).collect();
+    let flags: Vec<String> =
+        store.flamelake_storage_flags().chain(more.iter().copied()).map(|flag| format!("--{flag}")).collect();
     let mut values = ConfiguredValues::new(StorageConfig::keys());
     values.add_flags(CommandLineFlags::parse(&flags, &StorageConfig::keys()).unwrap()).unwrap();
     Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketDependencies::default()).unwrap()
@@ -45,7 +46,8 @@ async fn minio_passes_the_suite_and_names_wrong_settings() {
     check_refused(wrong_secret, "storage.s3.secret-access-key", "SignatureDoesNotMatch").await;
     let wrong_key = open(&store, &["storage.s3.access-key-id=wrong"]);
     check_refused(wrong_key, "storage.s3.access-key-id", "InvalidAccessKeyId").await;
-    let with_tls = store.server_flags().find(|flag| flag.contains("endpoint")).unwrap().replace("http:", "https:");
+    let with_tls =
+        store.flamelake_storage_flags().find(|flag| flag.contains("endpoint")).unwrap().replace("http:", "https:");
     check_refused(open(&store, &[&with_tls, "storage.attempts-max=1"]), "with http://", "InvalidContentType").await;
 }
 
@@ -75,8 +77,9 @@ async fn uploads_to_minio_with_object_lock_carry_a_checksum() {
     upload.write(vec![7; 6 << 20].into()).await.unwrap();
     upload.finish().await.unwrap();
 
-    let flag =
-        |key: &str| store.server_flags().find_map(|flag| flag.strip_prefix(&format!("storage.s3.{key}="))).unwrap();
+    let flag = |key: &str| {
+        store.flamelake_storage_flags().find_map(|flag| flag.strip_prefix(&format!("storage.s3.{key}="))).unwrap()
+    };
     for key in ["whole", "created", "in-parts"] {
         let head = std::process::Command::new("curl")
             .args(["--silent", "--head", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3"])
@@ -111,8 +114,11 @@ async fn the_gcs_mock_passes_the_suite_and_names_wrong_settings() {
     tokio::join!(suite::run_conformance_suite(&bucket), async { puts.await.unwrap() });
 
     check_missing_bucket(open(&store, &["storage.gcs.bucket-name=missing"]), "NoSuchBucket").await;
-    let stranger =
-        store.server_flags().find(|flag| flag.contains("service-account")).unwrap().replace("flamelake@", "other@");
+    let stranger = store
+        .flamelake_storage_flags()
+        .find(|flag| flag.contains("service-account"))
+        .unwrap()
+        .replace("flamelake@", "other@");
     check_refused(open(&store, &[&stranger]), "check the credentials", "AccessDenied").await;
 }
 

@@ -2,12 +2,12 @@
 //! group).
 
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FUNCTION_POINTS_MAX, FunctionPoint, FunctionSelector, FunctionSeriesResult,
+    AllFunctionsTotalSeries, FUNCTION_SERIES_POINTS_MAX, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
     FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
-use flamelake_model::top_k::FunctionSumCalculator;
 use flamelake_model::top_k::SelfAndTotal;
+use flamelake_model::top_k::SelfAndTotalCalculator;
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 
@@ -96,11 +96,11 @@ impl FunctionSeriesBuilder {
     pub(super) fn add_functions(
         &mut self,
         Cell { bucket, group }: Cell,
-        fold: &FunctionSumCalculator<'_>,
+        fold: &SelfAndTotalCalculator<'_>,
         symbols: &dyn SymbolSource,
         wanted: &FunctionSelector,
     ) {
-        for &name in fold.name_ids_in_last_computation() {
+        for &name in fold.visited_function_name_ids() {
             let function = self.function(name, symbols, wanted);
             let SelfAndTotal { self_value: own, total } = fold.self_and_total_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {
@@ -121,7 +121,7 @@ impl FunctionSeriesBuilder {
 
     /// Fails with `resource_exhausted` if there are too many points.
     pub(super) fn check_size(&mut self) -> Result<(), ProfileSourceError> {
-        if self.count > 2 * FUNCTION_POINTS_MAX {
+        if self.count > 2 * FUNCTION_SERIES_POINTS_MAX {
             self.merge_buckets();
             check_function_points(self.count)?;
         }
@@ -174,7 +174,7 @@ impl FunctionSeriesBuilder {
             function: names[function as usize].clone(),
             points: points
                 .into_iter()
-                .map(|(bucket, (self_value, total))| FunctionPoint {
+                .map(|(bucket, (self_value, total))| FunctionSeriesPoint {
                     timestamp: grid.timestamp(bucket),
                     self_value,
                     total,

@@ -7,7 +7,7 @@ use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_pprof::{FunctionToIntern, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{FilteredSymbols, SymbolDetailLevel, SymbolSource as _};
+use flamelake_symbols::{FilteredCallTree, SymbolDetailLevel, SymbolSource as _};
 
 use super::{SymbolTranslator, slot};
 use crate::call_site::CallSite;
@@ -38,7 +38,7 @@ impl FilteredExport<'_> {
         let Self { source, partition, series_filter, filter, stacks } = *self;
         let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
         let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
-        let tree = FilteredSymbols::new(&matcher);
+        let tree = FilteredCallTree::new(&matcher);
         let kept_locations = matcher.kept_locations_collector();
         let site = CallSite::resolve(&tree, &filter.call_site);
         let mut translator = SymbolTranslator::new(&*symbols, false);
@@ -46,7 +46,7 @@ impl FilteredExport<'_> {
         let mut path = Vec::new();
         for (labels, group) in self.groups() {
             let marks: Vec<u32> =
-                labels.iter().map(|(name, value)| builder.intern_placeholder_location_for_label(name, value)).collect();
+                labels.iter().map(|(name, value)| builder.intern_label_as_location(name, value)).collect();
             let sums = StackSums::new(symbols.stack_count());
             let mut sums = sum_stacks(source, &group, series_filter, filter, sums, false, stats).await?.into_parts();
             sums.retain(|(stack, _)| tree.function_node(*stack) != 0 && site.accepts_stack(&tree, *stack));
@@ -91,7 +91,7 @@ impl FilteredExport<'_> {
 /// Converts a stack for an export that shows packages or files instead of functions. It appends one pprof location per frame to `path`,
 /// leaf first. `known` caches the pprof location for the id of each frame name.
 fn add_names(
-    tree: &FilteredSymbols,
+    tree: &FilteredCallTree,
     stack: u32,
     known: &mut Vec<Option<u32>>,
     builder: &mut PprofBuilder,

@@ -31,7 +31,7 @@ fn count_hits(cache: &SharedQueryResultCache, keys: std::ops::Range<u32>) -> usi
         if query.get::<Value>(key).is_some() {
             hits += 1;
         } else {
-            query.insert(key, &Arc::new(Value(Vec::new())));
+            query.try_insert(key, &Arc::new(Value(Vec::new())));
         }
     }
     hits
@@ -58,7 +58,7 @@ fn a_final_result_outlasts_intermediate_results_but_not_for_ever() {
     let key = CacheKey::from_inputs(&"four weeks");
     for (queries, is_kept) in [(FINAL_RESULT_REPRIEVES, true), (FINAL_RESULT_REPRIEVES + 1, false)] {
         let cache = SharedQueryResultCache::new(3 * VALUE_BYTES as u64);
-        assert!(begin(&cache, "shop").insert_final_result(key, &Arc::new(Value(Vec::new()))));
+        assert!(begin(&cache, "shop").try_insert_long_lived(key, &Arc::new(Value(Vec::new()))));
         for query in 0..queries {
             count_hits(&cache, 10 * query..10 * query + 10);
         }
@@ -72,11 +72,11 @@ fn a_final_result_evicts_intermediate_results_first_and_then_the_oldest_final_on
     let query = begin(&cache, "shop");
     let keys = [0_u32, 1, 2, 3].map(|key| CacheKey::from_inputs(&key));
     let list_kept = || keys.map(|key| query.get::<Value>(key).is_some());
-    assert!(query.insert_final_result(keys[0], &Arc::new(Value(Vec::new()))));
-    assert!(query.insert(keys[1], &Arc::new(Value(Vec::new()))));
-    assert!(query.insert_final_result(keys[2], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert_long_lived(keys[0], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert(keys[1], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert_long_lived(keys[2], &Arc::new(Value(Vec::new()))));
     assert_eq!(list_kept(), [true, false, true, false]);
-    assert!(query.insert_final_result(keys[3], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert_long_lived(keys[3], &Arc::new(Value(Vec::new()))));
     assert_eq!(list_kept(), [false, false, true, true]);
 }
 
@@ -97,7 +97,7 @@ fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
     let trie = Arc::clone(PartialCallTree::from(&tree).trie());
     let cache = SharedQueryResultCache::new(1 << 20);
     let query = begin(&cache, "shop");
-    let insert = |key: u32, tries| assert!(query.insert(CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
+    let insert = |key: u32, tries| assert!(query.try_insert(CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
     (0..2).for_each(|key| insert(key, vec![Arc::clone(&trie)]));
     assert_eq!(cache.memory_bytes(), 2 * VALUE_BYTES + trie.memory_bytes());
     insert(0, Vec::new());
@@ -112,7 +112,7 @@ fn values_belong_to_their_tenant_and_leave_with_it_or_after_an_idle_hour() {
     let key = CacheKey::from_inputs(&0_u32);
     count_hits(&cache, 0..3);
     assert!(begin(&cache, "bank").get::<Value>(key).is_none());
-    assert!(begin(&cache, "bank").insert(key, &Arc::new(Value(Vec::new()))));
+    assert!(begin(&cache, "bank").try_insert(key, &Arc::new(Value(Vec::new()))));
     let shop = TenantId::parse("shop").unwrap();
     cache.forget_tenant(&shop);
     assert_eq!(cache.memory_bytes(), VALUE_BYTES);

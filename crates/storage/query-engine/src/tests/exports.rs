@@ -41,7 +41,7 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
 }
 
 fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopKTree<1>>) -> Vec<u8> {
-    let shown = top_k.map(|top_k| top_k.call_paths_in_flame_graph().unwrap().into());
+    let shown = top_k.map(|top_k| top_k.visible_nodes_if_sendable().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
     match ask(source, &query).result {
@@ -62,7 +62,11 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
         PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
-    match GlobalTopKTree::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
+    match GlobalTopKTree::from_server_results(
+        [merger.finish().unwrap().result.into_tree_set().unwrap()],
+        max_nodes,
+        &demand,
+    ) {
         TopKSearchOutcome::Exact(top_k) => top_k,
         other => panic!("complete trees must give an exact result in the first round: {other:?}"),
     }
@@ -70,7 +74,7 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
 
 fn expected(top_k: &GlobalTopKTree<1>) -> FlameGraphTruncationSummary {
     FlameGraphTruncationSummary {
-        total: top_k.sum_of_all_values(),
+        total: top_k.root_total(),
         threshold: top_k.smallest_total_in_flame_graph(),
         nodes: top_k.node_count(),
     }

@@ -28,7 +28,7 @@ fn lines(index: &FunctionSearchResult) -> Vec<String> {
     let function = |(name, places): (&String, &BTreeMap<String, FunctionOccurrence>)| {
         format!("{name}:{}", places.iter().map(place).collect::<String>())
     };
-    index.functions().iter().map(function).collect()
+    index.occurrences_by_function().iter().map(function).collect()
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn selectors_choose_services_and_narrow_times_and_types() {
 #[test]
 fn the_result_reports_when_more_functions_match_than_the_limit() {
     let some = found(untyped("{}", 0, 1000), "", 2);
-    assert_eq!(some.functions().keys().collect::<Vec<_>>(), ["alloc", "idle"]);
+    assert_eq!(some.occurrences_by_function().keys().collect::<Vec<_>>(), ["alloc", "idle"]);
     assert!(some.more && !found(untyped("{}", 0, 1000), "alloc", 2).more);
     assert!(!found(untyped("{}", 0, 1000), "alloc", 1).more, "names that do not match must not set `more`");
 }

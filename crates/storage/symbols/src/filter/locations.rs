@@ -29,7 +29,7 @@ const TESTED: u32 = IGNORED << 6;
 
 /// The function id that is used for a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
-/// Approximate number of rule evaluations in one call of [`StackFilterLocationMatcher::match_batch_and_report_if_more`].
+/// Approximate number of rule evaluations in one call of [`StackFilterLocationMatcher::evaluate_next_batch`].
 const TESTS_PER_STEP: usize = 512;
 
 #[derive(Clone, Debug, Default)]
@@ -77,7 +77,7 @@ impl std::fmt::Debug for StackFilterLocationMatcher<'_> {
 
 impl<'a> StackFilterLocationMatcher<'a> {
     /// Estimated working memory per stack, over all steps of a filter.
-    pub const SCRATCH_MEMORY_BYTES_PER_STACK: usize = 64;
+    pub const SCRATCH_BYTES_PER_STACK: usize = 64;
 
     /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetailLevel::Locations).
     pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service_name: &'a str) -> Self {
@@ -103,7 +103,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
     }
 
     /// Matches the next batch of locations. Call it until it returns [`FilterProgress::Finished`].
-    pub fn match_batch_and_report_if_more(&mut self) -> FilterProgress {
+    pub fn evaluate_next_batch(&mut self) -> FilterProgress {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
             let location = self.symbols.stack_location(stack);

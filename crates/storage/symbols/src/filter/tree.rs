@@ -20,13 +20,13 @@ const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
 
 /// The function tree of a partition after a filter was applied. A stack that the filter rejects is mapped to the root.
 #[derive(Debug)]
-pub struct FilteredSymbols {
+pub struct FilteredCallTree {
     stack_nodes: Vec<u32>,
     trie: Arc<CallTrie>,
 }
 
-impl FilteredSymbols {
-    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::match_batch_and_report_if_more`] has finished.
+impl FilteredCallTree {
+    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::evaluate_next_batch`] has finished.
     pub fn new(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         // Mark the stacks that pass the filter, and their ancestors. Parents have lower ids, so one backward pass is
@@ -90,12 +90,8 @@ impl FilteredSymbols {
             (0..symbols.function_node_count()).map(|node| if node == 0 { (0, 0) } else { describe(node) }),
         );
         let mut ends = Vec::from_iter((0..symbols.stack_count()).map(|stack| (symbols.function_node(stack), ())));
-        let trie = CallTrie::from_paths_to_nodes(
-            &mut ends,
-            nodes.len(),
-            |node| nodes[node as usize],
-            |name| symbols.name(name),
-        );
+        let trie =
+            CallTrie::from_tree_subset(&mut ends, nodes.len(), |node| nodes[node as usize], |name| symbols.name(name));
         Self { stack_nodes: ends.into_iter().map(|(node, ())| node).collect(), trie: Arc::new(trie) }
     }
 }
@@ -237,7 +233,7 @@ impl Paths {
     }
 }
 
-impl SymbolSource for FilteredSymbols {
+impl SymbolSource for FilteredCallTree {
     fn stack_count(&self) -> u32 {
         self.stack_nodes.len() as u32
     }

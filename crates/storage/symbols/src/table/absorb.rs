@@ -22,7 +22,7 @@ impl SymbolTable {
     ///
     /// `source` must have been read with its locations. The cost is linear in the stacks and symbols of `source`, regardless of this
     /// table's size.
-    pub fn import_stacks(&mut self, source: &dyn SymbolSource) -> Vec<StackId> {
+    pub fn import_stacks_and_map_ids(&mut self, source: &dyn SymbolSource) -> Vec<StackId> {
         let mut known = IdMap::default();
         let mut out: Vec<u32> = Vec::with_capacity(source.stack_count() as usize);
         out.push(ROOT);
@@ -36,7 +36,7 @@ impl SymbolTable {
         out
     }
 
-    /// Like [`import_stacks`](Self::import_stacks), but copies only the stacks in `stack_values_to_remap`, and replaces their ids with ids of
+    /// Like [`import_stacks_and_map_ids`](Self::import_stacks_and_map_ids), but copies only the stacks in `stack_values_to_remap`, and replaces their ids with ids of
     /// this table.
     ///
     /// It drops build ids, memory ranges and the addresses of symbolised locations. Code that is the same in two builds of a program

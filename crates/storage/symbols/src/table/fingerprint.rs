@@ -118,7 +118,10 @@ mod tests {
     fn indexes_of_the_frame_do_not_count() {
         let alone = frame("main");
         let second = frame("main;work");
-        assert_eq!(of_locations(&alone, &[0])[0], of_locations(&second, &[0])[second.stack(0)[1] as usize]);
+        assert_eq!(
+            of_locations(&alone, &[0])[0],
+            of_locations(&second, &[0])[second.locations_of_stack(0)[1] as usize]
+        );
     }
 
     #[test]

@@ -27,7 +27,8 @@ fn corpus() -> Vec<Vec<u8>> {
 
 /// Returns a stack's function names from the leaf up, according to the frame. `names_of_tree` does the same from the function tree.
 fn names_of_frame(frame: &ProfileFrame, stack: u32) -> Vec<&str> {
-    let lines = frame.stack(stack).iter().flat_map(|at| frame.location_lines(&frame.locations[*at as usize]));
+    let lines =
+        frame.locations_of_stack(stack).iter().flat_map(|at| frame.location_lines(&frame.locations[*at as usize]));
     lines.map(|line| frame.strings.get(frame.functions[line.function as usize].name)).collect()
 }
 

@@ -74,7 +74,8 @@ fn functions_of_source(source: &dyn SymbolSource, stack: u32) -> Vec<String> {
 
 /// Returns the expected function names. A location without lines is named after its address, unless it is above the outermost function.
 fn functions_of_frame(frame: &ProfileFrame, stack: u32) -> Vec<String> {
-    let locations: Vec<&Location> = frame.stack(stack).iter().map(|at| &frame.locations[*at as usize]).collect();
+    let locations: Vec<&Location> =
+        frame.locations_of_stack(stack).iter().map(|at| &frame.locations[*at as usize]).collect();
     let has_lines = |location: &&Location| !frame.location_lines(location).is_empty();
     let shown = locations.iter().rposition(has_lines).map_or(locations.len(), |outermost| outermost + 1);
     let names = locations[..shown].iter().flat_map(|location| match frame.location_lines(location) {
@@ -173,7 +174,7 @@ proptest! {
         for (frame, (stacks, snapshot)) in frames.iter().zip(&taken) {
             prop_assert!(snapshot.stack_count() <= last.stack_count());
             for (at, stack) in stacks.iter().enumerate() {
-                let want: Vec<_> = frame.stack(at as u32).iter().map(|location| of_frame(frame, *location)).collect();
+                let want: Vec<_> = frame.locations_of_stack(at as u32).iter().map(|location| of_frame(frame, *location)).collect();
                 prop_assert_eq!(&stack_of_source(snapshot, *stack), &want);
                 prop_assert_eq!(&stack_of_source(&last, *stack), &want);
                 prop_assert_eq!(functions_of_source(snapshot, *stack), functions_of_frame(frame, at as u32));

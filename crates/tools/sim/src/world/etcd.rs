@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_ring::{
     InMemoryMemberStore, LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreError,
-    MemberStoreListing, MemberStoreRevision, MemberStoreTransaction,
+    MemberStoreRevision, MemberStoreSnapshot, MemberStoreTransaction,
 };
 use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
@@ -155,7 +155,7 @@ impl SimEtcd {
 
 #[async_trait]
 impl MemberStore for SimEtcd {
-    async fn list(&self) -> Result<MemberStoreListing, MemberStoreError> {
+    async fn list(&self) -> Result<MemberStoreSnapshot, MemberStoreError> {
         self.call("list members", |world| poll_to_completion(world.etcd.lock().keys.clone().list())).await
     }
 

@@ -1,8 +1,8 @@
 //! Runs a t-test for each function of a comparison: does its cost for the same work differ by more than its noise?
 
-use super::observations::{ProcessCost, ProfileSetCosts};
+use super::observations::{ComparisonSide, ProcessCost};
 use super::outcome::count_profiles_factor;
-use super::table::{ComparisonTable, OWN, TimeSliceOrProcess};
+use super::table::{ComparisonRowScope, ComparisonTable, OWN};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_count_with_noun;
 use crate::judge::noise::{Variance, WeightedLevels, quantile};
@@ -70,12 +70,12 @@ impl FunctionTests {
 /// Estimates of the random variation between the two sides of a comparison. All variances are relative to the square of
 /// a function's cost.
 pub(super) struct Noise<'a> {
-    sides: [&'a ProfileSetCosts; 2],
+    sides: [&'a ComparisonSide; 2],
     work: &'a Work<'a>,
     /// Whether the values are snapshots, such as memory in use. A steady rise on both sides is then a real change, not
     /// slow noise.
     is_state: bool,
-    /// The sum of [`ProfileSetCosts::process_weight`] over both sides.
+    /// The sum of [`ComparisonSide::process_weight`] over both sides.
     pub(super) process_weight: f64,
     scatter: Variance,
     /// The relative variance that sampling causes, multiplied by the cost of the function. The variation between time
@@ -89,7 +89,7 @@ pub(super) struct Noise<'a> {
 
 impl<'a> Noise<'a> {
     pub(super) fn measure(
-        sides: [&'a ProfileSetCosts; 2],
+        sides: [&'a ComparisonSide; 2],
         work: &'a Work<'a>,
         of_total: Option<Variance>,
         is_state: bool,
@@ -176,10 +176,10 @@ impl<'a> Noise<'a> {
         }
         let slices = self
             .work
-            .rows(function, by, TimeSliceOrProcess::Slice, usize::from(self.work.skips_warm_up))
+            .rows(function, by, ComparisonRowScope::Slice, usize::from(self.work.skips_warm_up))
             .unwrap_or_default();
         let processes =
-            self.work.rows(function, by, TimeSliceOrProcess::Process, 0).filter(|_| !self.are_runs).unwrap_or_default();
+            self.work.rows(function, by, ComparisonRowScope::Process, 0).filter(|_| !self.are_runs).unwrap_or_default();
         let relative = f64::midpoint(slices[0].mean(), slices[1].mean()).max(1e-100).powi(-2);
         let mut independent = Variance::from_slices(&slices);
         let [old_runs, new_runs] = self.sides.map(|side| side.processes.len());
@@ -200,7 +200,7 @@ impl<'a> Noise<'a> {
 
     /// Returns, for each side, the number of slices in which a function has any cost, and the number of all slices.
     fn count_seen(&self, rows: &[f64]) -> [(usize, usize); 2] {
-        let slices = |side: usize| self.work.table.positions_of(TimeSliceOrProcess::Slice(side));
+        let slices = |side: usize| self.work.table.positions_of(ComparisonRowScope::Slice(side));
         [0, 1].map(|side| (slices(side).filter(|at| rows[*at] > 0.0).count(), slices(side).count()))
     }
 
@@ -215,7 +215,7 @@ impl<'a> Noise<'a> {
 
 /// Estimates the variance of the totals under the same load, from the jitter of each process and the spread between
 /// processes.
-pub(super) fn measure_total(sides: [&ProfileSetCosts; 2], table: &ComparisonTable) -> Variance {
+pub(super) fn measure_total(sides: [&ComparisonSide; 2], table: &ComparisonTable) -> Variance {
     let mut total = Variance::default();
     let levels = |process: &ProcessCost| WeightedLevels::from_levels(process.levels.iter().copied());
     for side in sides {
@@ -242,26 +242,22 @@ pub(super) fn measure_total(sides: [&ProfileSetCosts; 2], table: &ComparisonTabl
     Variance { value: total.value.max(of_rounding(0) + of_rounding(1)), ..total }
 }
 
-fn weigh_processes(sides: [&ProfileSetCosts; 2]) -> f64 {
+fn weigh_processes(sides: [&ComparisonSide; 2]) -> f64 {
     sides[0].process_weight(sides[1]) + sides[1].process_weight(sides[0])
 }
 
 /// The largest variance between processes that counts as noise under the same load.
-fn limit_spread(sides: [&ProfileSetCosts; 2]) -> f64 {
-    let shares_load = |side: &&ProfileSetCosts| {
+fn limit_spread(sides: [&ComparisonSide; 2]) -> f64 {
+    let shares_load = |side: &&ComparisonSide| {
         !side.has_runs() && side.reading.as_ref().is_some_and(|reading| reading.processes > 1.5)
     };
     if sides.iter().any(shares_load) { SHARED_SPREAD_MAX.powi(2) } else { f64::INFINITY }
 }
 
 /// Returns the reason if a side has too few profiles for any function to be tested.
-pub(super) fn explain_too_few(
-    sides: [&ProfileSetCosts; 2],
-    table: &ComparisonTable,
-    same_load: bool,
-) -> Option<String> {
+pub(super) fn explain_too_few(sides: [&ComparisonSide; 2], table: &ComparisonTable, same_load: bool) -> Option<String> {
     let least = if same_load && sides.iter().all(|side| side.has_runs()) { RUNS_MIN } else { PROFILES_MIN };
-    let count = |side: usize| table.columns_of(TimeSliceOrProcess::Slice(side)).count();
+    let count = |side: usize| table.columns_of(ComparisonRowScope::Slice(side)).count();
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;
     Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
         few if few < least as u64 => {

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_model::function_series::SelfOrTotal;
 
-use super::result::{Comparison, CostChangeAtEqualWork, FunctionCostChange, FunctionWithoutSignificanceTest};
+use super::result::{Comparison, FunctionCostChange, FunctionWithTooFewProfiles, LoadAdjustedChange};
 use crate::amount::format_count_with_noun;
 use crate::finding::ReleaseVerdict;
 use crate::markup::{format_code, format_text, format_words};
@@ -29,10 +29,10 @@ impl Comparison {
         out.push_str(&self.write_footer(format_text));
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
-            for FunctionWithoutSignificanceTest {
+            for FunctionWithTooFewProfiles {
                 function,
                 reason,
-                same_work: CostChangeAtEqualWork { before, after, .. },
+                same_work: LoadAdjustedChange { before, after, .. },
                 ..
             } in &self.unjudged
             {
@@ -85,7 +85,7 @@ impl Comparison {
     }
 
     fn write_footer(&self, quote: fn(&str) -> String) -> String {
-        let per = if self.per_profile { " per profile" } else { self.per_profile_or_pod_suffix() };
+        let per = if self.per_profile { " per profile" } else { self.cost_scope_suffix() };
         let [before, after] = [&self.baseline, &self.candidate]
             .map(|side| format!("{}{per} in {}", quote(&side.text), format_count_with_noun(side.profiles, "profile")));
         format!(
@@ -118,7 +118,7 @@ mod tests {
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
     pub(in super::super) fn example() -> Comparison {
-        let same_work = |before: f64, after: f64| CostChangeAtEqualWork {
+        let same_work = |before: f64, after: f64| LoadAdjustedChange {
             change: after - before,
             low: after - before - 0.001,
             high: after - before + 0.001,
@@ -134,11 +134,11 @@ mod tests {
             same_work: same_work(before, after),
             ..FunctionCostChange::default()
         };
-        let rare = FunctionWithoutSignificanceTest {
+        let rare = FunctionWithTooFewProfiles {
             function: "rare".to_owned(),
             reason: "it is rare".to_owned(),
             same_work: same_work(0.0, 0.001),
-            ..FunctionWithoutSignificanceTest::default()
+            ..FunctionWithTooFewProfiles::default()
         };
         let side =
             |profiles, text: &str| ProfileSetTotals { profiles, text: text.to_owned(), ..ProfileSetTotals::default() };

@@ -1,7 +1,7 @@
 //! Decides whether a comparison passes a CI check that limits how much the cost may grow. The outcome is "slower", "not slower by more than
 //! the limit" or "cannot tell". Other code calls the check the *gate*, and its limit the *bound*.
 
-use super::result::{Comparison, CostGrowthUpperBound, MoreRequestsOrSlowerCode};
+use super::result::{AmbiguousCostGrowth, Comparison, CostGrowthUpperBound};
 use crate::finding::ReleaseVerdict;
 use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
@@ -25,7 +25,7 @@ pub struct ExcessiveCostGrowth<'a> {
 /// The result of a CI check, which allows the cost to grow by at most a threshold (the bound). All numbers except `profiles_factor` are
 /// fractions of the baseline's total cost.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum SlowdownCheckOutcome<'a> {
+pub enum RegressionCheckOutcome<'a> {
     /// The cost grew by more than is allowed. If there are enough profiles for a test, the growth is also statistically significant.
     Slower(ExcessiveCostGrowth<'a>),
     /// The cost did not grow by more than is allowed. The value is the upper end of the growth's confidence interval.
@@ -41,12 +41,12 @@ pub enum SlowdownCheckOutcome<'a> {
     TooFew,
     /// Cannot tell: the cost of one kind of request grew evenly in all its functions. That may mean slower code, or only that there are
     /// more such requests.
-    InDoubt(&'a MoreRequestsOrSlowerCode),
+    InDoubt(&'a AmbiguousCostGrowth),
     /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
 }
 
-impl SlowdownCheckOutcome<'_> {
+impl RegressionCheckOutcome<'_> {
     /// Returns `slower`, `not slower` or `cannot tell`.
     pub fn name(&self) -> &'static str {
         match self {
@@ -57,7 +57,7 @@ impl SlowdownCheckOutcome<'_> {
     }
 
     /// Whether the outcome is "cannot tell": the profiles neither prove nor rule out that the cost grew by more than is allowed.
-    pub fn is_undecided(&self) -> bool {
+    pub fn is_inconclusive(&self) -> bool {
         !matches!(self, Self::Slower(_) | Self::NotSlower(_))
     }
 }
@@ -114,24 +114,24 @@ impl Comparison {
 
     /// Decides whether the candidate is slower than a CI check allows. `max_growth_fraction` is the allowed growth, as a fraction of the
     /// baseline's total cost.
-    pub fn check_cost_growth_limit(&self, max_growth_fraction: f64) -> SlowdownCheckOutcome<'_> {
+    pub fn check_cost_growth_limit(&self, max_growth_fraction: f64) -> RegressionCheckOutcome<'_> {
         if let Some(failure) = self.find_cost_growth_above(max_growth_fraction) {
-            return SlowdownCheckOutcome::Slower(failure);
+            return RegressionCheckOutcome::Slower(failure);
         }
         if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth_fraction) {
-            return SlowdownCheckOutcome::InDoubt(doubt);
+            return RegressionCheckOutcome::InDoubt(doubt);
         }
         if let Some(total) =
             self.total_change.filter(|total| *total > max_growth_fraction && self.work_change.is_none())
         {
-            return SlowdownCheckOutcome::UnknownWork(total);
+            return RegressionCheckOutcome::UnknownWork(total);
         }
         match self.ceiling {
-            None => SlowdownCheckOutcome::TooFew,
+            None => RegressionCheckOutcome::TooFew,
             Some(ceiling) if ceiling.high <= max_growth_fraction + ROUNDING => {
-                SlowdownCheckOutcome::NotSlower(ceiling.high.max(0.0))
+                RegressionCheckOutcome::NotSlower(ceiling.high.max(0.0))
             }
-            Some(ceiling) => SlowdownCheckOutcome::TooNoisy {
+            Some(ceiling) => RegressionCheckOutcome::TooNoisy {
                 high: ceiling.high,
                 profiles_factor: ceiling.count_profiles_factor(max_growth_fraction),
             },
@@ -149,7 +149,7 @@ impl Comparison {
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
         let outcome = match self.check_cost_growth_limit(max_growth_fraction) {
-            SlowdownCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
+            RegressionCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what = function.map_or_else(
                     || "the total grew by".to_owned(),
@@ -157,8 +157,8 @@ impl Comparison {
                 );
                 format!("Slower: {what} {}, which is more than {most}.{caveat}", format_percent(growth))
             }
-            SlowdownCheckOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),
-            SlowdownCheckOutcome::TooNoisy { high, profiles_factor } => {
+            RegressionCheckOutcome::NotSlower(high) => format!("Not slower by more than {}.", format_percent(high)),
+            RegressionCheckOutcome::TooNoisy { high, profiles_factor } => {
                 let profiles = self.baseline.profiles.min(self.candidate.profiles) as f64;
                 let remedy = match profiles_factor.map(|factor| (profiles * factor).ceil()) {
                     Some(needed @ ..=RUNS_MAX) => format!("About {needed} {noun} per side would decide."),
@@ -168,13 +168,13 @@ impl Comparison {
                 let high = format_percent(high);
                 format!("Cannot tell whether it is more than {most} slower: the noise allows up to {high}. {remedy}")
             }
-            SlowdownCheckOutcome::TooFew => {
+            RegressionCheckOutcome::TooFew => {
                 format!("Cannot tell: nothing grew by more than {most}, but with {untested}")
             }
-            SlowdownCheckOutcome::InDoubt(it) => {
+            RegressionCheckOutcome::InDoubt(it) => {
                 format!("Cannot tell: {}", describe_doubt(&quote_function_name(&it.function), it.relative))
             }
-            SlowdownCheckOutcome::UnknownWork(total) => {
+            RegressionCheckOutcome::UnknownWork(total) => {
                 format!("Cannot tell whether {} in total is more work or slower code.", format_percent_change(total))
             }
         };

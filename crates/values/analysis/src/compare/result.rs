@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::ReleaseVerdict;
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::objection::NonRegressionReason;
+use crate::judge::objection::RegressionDismissalReason;
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
 
 /// The totals of the baseline or of the candidate of a comparison.
@@ -51,7 +51,7 @@ pub struct RegressionVerdict {
 /// How the cost of a function changed for the same work, that is, after correcting for more or fewer requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SameWork")]
-pub struct CostChangeAtEqualWork {
+pub struct LoadAdjustedChange {
     /// The change as a fraction of the baseline's total.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many
@@ -96,13 +96,13 @@ pub struct FunctionCostChange {
     /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
     /// The change of the function's cost after correcting for more or fewer requests. The statistical test applies to this change.
-    pub same_work: CostChangeAtEqualWork,
+    pub same_work: LoadAdjustedChange,
 }
 
 /// A function that could not be tested because there are too few profiles.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "UntestedFunction")]
-pub struct FunctionWithoutSignificanceTest {
+pub struct FunctionWithTooFewProfiles {
     /// Name of the function.
     pub function: String,
     /// The function's share of the baseline's total.
@@ -112,7 +112,7 @@ pub struct FunctionWithoutSignificanceTest {
     /// A sentence that explains why the function was not tested.
     pub reason: String,
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: CostChangeAtEqualWork,
+    pub same_work: LoadAdjustedChange,
 }
 
 /// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
@@ -127,7 +127,7 @@ pub struct FunctionCostShares {
     /// The share of the function's cost including callees, in the baseline and in the candidate.
     pub total: [f64; 2],
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: CostChangeAtEqualWork,
+    pub same_work: LoadAdjustedChange,
 }
 
 /// A function whose cost grew, and whose growth counts as a regression.
@@ -151,13 +151,13 @@ pub struct CostlierFunctionWithoutRegression {
     /// Name of the function.
     pub function: String,
     /// Why the growth does not count as a regression.
-    pub objection: NonRegressionReason,
+    pub objection: RegressionDismissalReason,
 }
 
 /// A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Doubt")]
-pub struct MoreRequestsOrSlowerCode {
+pub struct AmbiguousCostGrowth {
     /// The function that handles these requests.
     pub function: String,
     /// The additional cost of this kind of request, as a fraction of the baseline's total cost. Growth that the other requests show too is
@@ -187,7 +187,7 @@ pub struct CostGrowthUpperBound {
 /// costs all changed by the same factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WorkChange")]
-pub struct TrafficChangeInferredFromCosts {
+pub struct EstimatedLoadChange {
     /// The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
@@ -253,7 +253,7 @@ pub struct Comparison {
     pub same_work_change: Option<f64>,
     /// The estimated change in the number of requests or jobs, with its confidence interval. `None` if the profiles do not support an
     /// estimate, or if `same_load` is set.
-    pub work: Option<TrafficChangeInferredFromCosts>,
+    pub work: Option<EstimatedLoadChange>,
     /// How much of `same_work_change` is confirmed: the part that comes from functions whose change is statistically significant.
     pub confirmed_change: Option<f64>,
     /// The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
@@ -271,7 +271,7 @@ pub struct Comparison {
     /// or a burst.
     pub uncertain: Vec<FunctionCostChange>,
     /// The functions that could not be tested, largest difference first, truncated to the limit.
-    pub unjudged: Vec<FunctionWithoutSignificanceTest>,
+    pub unjudged: Vec<FunctionWithTooFewProfiles>,
     /// Number of functions that could not be tested, before truncation.
     pub unjudged_count: usize,
     /// Number of functions that were skipped because they cost too little.
@@ -284,7 +284,7 @@ pub struct Comparison {
     /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
     pub excused: Vec<CostlierFunctionWithoutRegression>,
     /// The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests.
-    pub doubt: Option<MoreRequestsOrSlowerCode>,
+    pub doubt: Option<AmbiguousCostGrowth>,
     /// The largest growth that is not a proven regression, if it is worth mentioning.
     pub suspicion: Option<SuspectedRegression>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.

@@ -17,7 +17,7 @@ use super::result::{
     SuspectedRegression,
 };
 use super::summary::WORK_NOTED;
-use super::table::{ComparisonTable, OWN, TOTAL, TimeSliceOrProcess, position};
+use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL, position};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_aggregated_value;
 use crate::finding::ReleaseVerdict;
@@ -29,7 +29,7 @@ use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
 use crate::judge::noise::ROBUST_COUNT_MIN;
-use crate::judge::objection::NonRegressionReason;
+use crate::judge::objection::RegressionDismissalReason;
 use crate::judge::subject::MeasuredResource;
 use crate::reading::AggregationMethod;
 
@@ -59,7 +59,7 @@ pub(super) fn prepare_contrast<'a>(
     has_history: bool,
 ) -> Contrast<'a> {
     let mut slices: Vec<_> =
-        table.columns_of(TimeSliceOrProcess::History).chain(table.columns_of(TimeSliceOrProcess::Slice(0))).collect();
+        table.columns_of(ComparisonRowScope::History).chain(table.columns_of(ComparisonRowScope::Slice(0))).collect();
     // Drop the first time slice, because a process that is warming up does not show the usual mix of requests.
     slices.drain(..usize::from(slices.len() > PROFILES_MIN));
     let history = CostHistory::from_runs([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
@@ -167,11 +167,11 @@ impl<'a> Review<'a, '_> {
 
     /// Returns a reason to treat none of the grown functions as a regression, if there is one. There are two such reasons: the change in
     /// traffic is unknown, or all functions grew by the same factor.
-    fn object_to_all(&self, found: &Comparison) -> Option<NonRegressionReason> {
+    fn object_to_all(&self, found: &Comparison) -> Option<RegressionDismissalReason> {
         let total_change = found.total_change?;
         match self.work.source {
             WorkSource::Controls => None,
-            WorkSource::Unknown => Some(NonRegressionReason::UnclearWork),
+            WorkSource::Unknown => Some(RegressionDismissalReason::UnclearWork),
             // If all functions grew evenly under the same load, the machine may just have been slower, so normally none counts as a
             // regression. The next two match arms are exceptions:
             // - The total cost did not change significantly. The CI check of the total then passes, so it would miss a regression unless
@@ -185,7 +185,7 @@ impl<'a> Review<'a, '_> {
                     CostGrowth { actual: columns[1].total(), expected: columns[1].total() / (1.0 + total_change) };
                 let all_paths = [self.work.table.call_paths.subtree(0)];
                 (total_change > 0.0 && grew_evenly(&all_paths, columns, growth, 0.75))
-                    .then_some(NonRegressionReason::AllAlike)
+                    .then_some(RegressionDismissalReason::AllAlike)
             }
         }
     }
@@ -215,21 +215,21 @@ impl<'a> Review<'a, '_> {
     }
 
     /// Returns the first reason for which the growth of a function is not a regression, if there is one.
-    fn object(&self, estimate: Estimate, same_load: bool) -> Option<NonRegressionReason> {
+    fn object(&self, estimate: Estimate, same_load: bool) -> Option<RegressionDismissalReason> {
         let (contrast, _) = self.contrast?;
         let suspect = self.to_suspect(estimate)?;
         let SuspectFunction { function, growth } = suspect;
         let [before, after] = &self.work.table.columns;
         let new_nodes = function.paths.iter().flat_map(Range::clone).filter(|node| before.own(*node) <= 0.0);
-        let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.additional_cost();
+        let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.excess_over_expected();
         let is_outweighed = || {
             let handlers = contrast.handlers.enclose(&self.work.table.call_paths, &function.paths);
             let net = self.work.measure(&join_ranges([handlers, function.paths.clone()].concat()));
             // If other code in the same request handlers became cheaper, that saving can cancel out this function's growth. Accept the
             // saving only if it is larger than sampling noise can explain.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
-            let saving = growth.additional_cost() - net.additional_cost();
-            net.additional_cost() < SHOWN_FRACTION_MIN * growth.additional_cost()
+            let saving = growth.excess_over_expected() - net.excess_over_expected();
+            net.excess_over_expected() < SHOWN_FRACTION_MIN * growth.excess_over_expected()
                 && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
         // A function can wrongly seem slower because another one became faster. Traffic is estimated from the other code that serves the
@@ -243,11 +243,13 @@ impl<'a> Review<'a, '_> {
                 && contrast.has_faster_neighbour(function, growth.actual / growth.expected, dominant)
                 && !growth.is_new()
         };
-        let objections: [(NonRegressionReason, &dyn Fn() -> bool); 4] = [
-            (NonRegressionReason::Replaced, &|| contrast.is_replaced(&suspect)),
-            (NonRegressionReason::Moved, &|| (self.is_release || is_in_new_paths) && contrast.has_moved(&suspect)),
-            (NonRegressionReason::Outweighed, &is_outweighed),
-            (NonRegressionReason::FasterNeighbour, &has_faster_neighbour),
+        let objections: [(RegressionDismissalReason, &dyn Fn() -> bool); 4] = [
+            (RegressionDismissalReason::Replaced, &|| contrast.is_replaced(&suspect)),
+            (RegressionDismissalReason::Moved, &|| {
+                (self.is_release || is_in_new_paths) && contrast.has_moved(&suspect)
+            }),
+            (RegressionDismissalReason::Outweighed, &is_outweighed),
+            (RegressionDismissalReason::FasterNeighbour, &has_faster_neighbour),
         ];
         objections.into_iter().find(|(_, applies)| applies()).map(|(objection, _)| objection)
     }
@@ -262,7 +264,7 @@ impl<'a> Review<'a, '_> {
         let is_too_wide = |outer: &SuspectFunction<'_>| {
             let explains = |inner: &SuspectFunction<'_>| {
                 inner.function.depth > outer.function.depth
-                    && inner.growth.additional_cost() >= SHOWN_FRACTION_MIN * outer.growth.additional_cost()
+                    && inner.growth.excess_over_expected() >= SHOWN_FRACTION_MIN * outer.growth.excess_over_expected()
             };
             contrast.handlers.dispatches(&outer.function.paths) && suspects.iter().any(explains)
         };
@@ -276,11 +278,7 @@ impl<'a> Review<'a, '_> {
     }
 
     fn format_amount(&self, fraction: f64, found: &Comparison) -> String {
-        format!(
-            "{}{}",
-            format_aggregated_value(fraction * self.whole, &found.value_unit),
-            found.per_profile_or_pod_suffix()
-        )
+        format!("{}{}", format_aggregated_value(fraction * self.whole, &found.value_unit), found.cost_scope_suffix())
     }
 
     fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdict> {
@@ -343,7 +341,7 @@ impl<'a> Review<'a, '_> {
         let (contrast, _) = self.contrast?;
         let lead = self.choose_lead(&self.list_unproven(found))?;
         // If all code grew evenly, `main` has all of the growth, and naming it would not help.
-        if self.object_to_all(found) == Some(NonRegressionReason::AllAlike)
+        if self.object_to_all(found) == Some(RegressionDismissalReason::AllAlike)
             && !contrast.is_inner_own_code(lead.function)
         {
             return None;
@@ -356,7 +354,7 @@ impl<'a> Review<'a, '_> {
             return None;
         }
         let is_more_important = |proven: &LeadFunction<'_>| {
-            proven.measured.growth.additional_cost() >= lead.measured.growth.additional_cost()
+            proven.measured.growth.excess_over_expected() >= lead.measured.growth.excess_over_expected()
                 || proven.function.name == lead.function.name
                 || !intersect(&proven.source.function.paths, &lead.source.function.paths).is_empty()
         };

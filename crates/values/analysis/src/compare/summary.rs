@@ -7,13 +7,13 @@ use flamelake_model::function_series::SelfOrTotal;
 
 use super::outcome::ExcessiveCostGrowth;
 use super::result::{
-    Comparison, CostChangeAtEqualWork, ProfileSetTotals, RegressedFunction, RegressionVerdict, SuspectedRegression,
-    TrafficChangeInferredFromCosts,
+    Comparison, EstimatedLoadChange, LoadAdjustedChange, ProfileSetTotals, RegressedFunction, RegressionVerdict,
+    SuspectedRegression,
 };
 use crate::finding::ReleaseVerdict;
 use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::describe_doubt;
-use crate::judge::objection::NonRegressionReason;
+use crate::judge::objection::RegressionDismissalReason;
 use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::percent::{NEGLIGIBLE_FRACTION, format_percent, format_percent_change};
 use crate::reading::QueryResultCaveat;
@@ -41,7 +41,7 @@ pub struct BlamedFunction<'a> {
     pub explanation: &'a mut CostGrowthExplanation,
 }
 
-impl CostChangeAtEqualWork {
+impl LoadAdjustedChange {
     /// Formats the change of a function's cost relative to that function's cost in the baseline: `+30 %`, `new` or `gone`.
     pub fn format_relative_change(&self) -> String {
         match self.relative {
@@ -120,7 +120,7 @@ impl Comparison {
     }
 
     fn state_work(&self) -> Option<String> {
-        let interval = |work: TrafficChangeInferredFromCosts| {
+        let interval = |work: EstimatedLoadChange| {
             format!("{} to {}", format_percent_change(work.low), format_percent_change(work.high))
         };
         Some(match (self.work_change, self.work) {
@@ -182,7 +182,7 @@ impl Comparison {
 
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
-    pub fn find_main_regression_explanation_mut(&mut self) -> Option<BlamedFunction<'_>> {
+    pub fn blamed_function_mut(&mut self) -> Option<BlamedFunction<'_>> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
             (Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
@@ -195,7 +195,7 @@ impl Comparison {
     }
 
     fn has_grown_alike(&self) -> bool {
-        self.excused.iter().any(|excused| excused.objection == NonRegressionReason::AllAlike)
+        self.excused.iter().any(|excused| excused.objection == RegressionDismissalReason::AllAlike)
     }
 
     /// Whether what looks like more requests could instead be code that became slower everywhere. Profiles do not count requests, so both
@@ -208,14 +208,15 @@ impl Comparison {
     }
 
     /// Whether the reported regression is caused by garbage collection.
-    pub fn blames_garbage_collection(&self) -> bool {
+    pub fn is_garbage_collection_regression(&self) -> bool {
         self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(LanguageRuntimeActivity::GarbageCollection))
     }
 
     /// Adds a note on whether more allocations explain the growth of garbage collection. `allocation_comparison` compares the allocation
     /// profiles of the same baseline and candidate.
     pub fn add_garbage_collection_note(&mut self, allocation_comparison: &Self) {
-        let text = match (allocation_comparison.total_change, allocation_comparison.find_cost_growth_above(WORK_NOTED)) {
+        let text = match (allocation_comparison.total_change, allocation_comparison.find_cost_growth_above(WORK_NOTED))
+        {
             (None, _) => return,
             (_, Some(ExcessiveCostGrowth { function, growth })) => {
                 let place = function.map(|name| format!(" in {:?}", name.replace('"', "'"))).unwrap_or_default();
@@ -231,7 +232,7 @@ impl Comparison {
 
     /// Returns the suffix that says what an amount refers to: ` per profile`, ` per pod` or ` for all pods`. It is empty if there is only
     /// one pod or profile.
-    pub fn per_profile_or_pod_suffix(&self) -> &'static str {
+    pub fn cost_scope_suffix(&self) -> &'static str {
         let sides = [&self.baseline, &self.candidate];
         if self.per_profile {
             if sides.iter().any(|side| side.profiles > 1) { " per profile" } else { "" }
@@ -293,14 +294,8 @@ impl Comparison {
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
             _ => format!("{side} costs {} more", format_percent(change)),
         };
-        let describe = |(name, change): &(&str, &CostChangeAtEqualWork)| {
-            format!(
-                "{} {} ({}{})",
-                quote(name),
-                change.format_relative_change(),
-                change.text,
-                self.per_profile_or_pod_suffix()
-            )
+        let describe = |(name, change): &(&str, &LoadAdjustedChange)| {
+            format!("{} {} ({}{})", quote(name), change.format_relative_change(), change.text, self.cost_scope_suffix())
         };
         let list = named.iter().map(describe).collect::<Vec<_>>().join(", ");
         Some(match (named.len(), count.saturating_sub(named.len())) {
@@ -315,8 +310,8 @@ impl Comparison {
 
     /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that
     /// changed, including those that are not returned.
-    fn choose_named(&self, change: f64) -> (Vec<(&str, &CostChangeAtEqualWork)>, usize) {
-        let mut all: Vec<(&str, &CostChangeAtEqualWork)> = match self.tested {
+    fn choose_named(&self, change: f64) -> (Vec<(&str, &LoadAdjustedChange)>, usize) {
+        let mut all: Vec<(&str, &LoadAdjustedChange)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
             _ => self.changed.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
         };
@@ -329,7 +324,7 @@ impl Comparison {
         if let (SelfOrTotal::Total, Some(&(_, largest))) = (self.by, all.first()) {
             // A slower function and all its callers gain the same absolute cost. To single out the slower function, choose the one whose
             // growth is largest relative to its previous cost.
-            let proportion = |one: &CostChangeAtEqualWork| one.relative.map_or(f64::INFINITY, f64::abs);
+            let proportion = |one: &LoadAdjustedChange| one.relative.map_or(f64::INFINITY, f64::abs);
             all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
             all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));
             all.truncate(1);

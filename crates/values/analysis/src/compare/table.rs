@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::function_series::SelfOrTotal;
-use flamelake_model::top_k::{CallPathUnion, CallTreeSet};
+use flamelake_model::top_k::{CallPathInterner, CallTreeSet};
 use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use self::function_trie::{FunctionNumbers, FunctionTrie};
@@ -34,7 +34,7 @@ pub(super) const TOTAL: usize = 1;
 /// Says which profiles one row of a [`ComparisonTable`] covers: one time slice or one process. The number in a variant is 0 for the
 /// baseline, and 1 for the candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TimeSliceOrProcess {
+pub enum ComparisonRowScope {
     /// One time slice from before the baseline. Such slices show how the service normally varies, and are added oldest first.
     History,
     /// One time slice of the baseline (0) or of the candidate (1). Slices are added oldest first.
@@ -65,13 +65,13 @@ pub struct ComparisonTable {
     pub(super) totals: [f64; 2],
     /// One entry per time slice or process that has samples. An entry holds which slice or process it is, the sample counts per call path,
     /// and the summed running time of the processes in milliseconds.
-    pub(super) rows: Vec<(TimeSliceOrProcess, CostColumn, i64)>,
+    pub(super) rows: Vec<(ComparisonRowScope, CostColumn, i64)>,
     /// The name, the self cost and the cost including callees of each function. The last entry combines all functions of the garbage
     /// collector.
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
     numbers: FunctionNumbers,
     replacements: Replacements,
-    paths: CallPathUnion,
+    paths: CallPathInterner,
     /// For each call path in `paths`, the matching node of the smaller tree `call_paths`, which omits the very cheap paths.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
@@ -92,15 +92,15 @@ impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
     /// weight beside it. `typical_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub fn new(baseline_and_candidate: &[Vec<(CallTreeSet, ProfileWeight)>; 2], typical_value_per_sample: f64) -> Self {
-        let mut paths = CallPathUnion::default();
+        let mut paths = CallPathInterner::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];
         for (side, (trees, weight)) in
             (0..2).flat_map(|side| baseline_and_candidate[side].iter().map(move |part| (side, part)))
         {
-            let mut values = paths.add_trees(trees);
-            sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
-            shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
+            let mut values = paths.intern_trees(trees);
+            sums.iter_mut().for_each(|sums| sums.resize(paths.as_tree().len() + 1, 0));
+            shares.iter_mut().for_each(|shares| shares.resize(paths.as_tree().len() + 1, 0.0));
             // Add up the integer values of each path before weighting them. Otherwise rounding would depend on how the profiles are
             // distributed in storage.
             values.sort_by_key(|(path, _)| *path);
@@ -116,13 +116,13 @@ impl ComparisonTable {
             let whole: f64 = shares.iter().map(|(_, value)| value).sum();
             Vec::from_iter(shares.into_iter().map(|(path, value)| (path, value / whole)))
         });
-        let stable_names = Vec::from_iter(paths.paths().names().map(stable_name));
-        let (names, numbers) = number_functions(list_names(paths.paths(), &stable_names, &sums));
+        let stable_names = Vec::from_iter(paths.as_tree().names().map(stable_name));
+        let (names, numbers) = number_functions(list_names(paths.as_tree(), &stable_names, &sums));
         let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
         let call_paths =
-            CallPaths::from_values(typical_value_per_sample, paths.paths(), &stable_names, [&sums[0], &sums[1]]);
-        let places = call_paths.locate(paths.paths());
+            CallPaths::from_values(typical_value_per_sample, paths.as_tree(), &stable_names, [&sums[0], &sums[1]]);
+        let places = call_paths.locate(paths.as_tree());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
@@ -131,7 +131,7 @@ impl ComparisonTable {
         // real share of the cost. Those shares therefore come from a second trie, built as if no function had been replaced.
         let none = Replacements::default();
         let all = vec![true; functions.len()];
-        let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
+        let to_trie = |replacements| FunctionTrie::new(paths.as_tree(), &places, &numbers, replacements, &all);
         let exact = (!replacements.paths.is_empty()).then(|| to_trie(&none));
         let trie = to_trie(&replacements);
         let (rows, tested, path_shares, own_code) = Default::default();
@@ -206,9 +206,9 @@ impl ComparisonTable {
 
     /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `total_process_uptime_ms` is the total running
     /// time of the processes in the row.
-    pub fn add_row(&mut self, scope: TimeSliceOrProcess, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
-        let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.add_trees(trees)));
-        let paths = self.paths.paths();
+    pub fn add_row(&mut self, scope: ComparisonRowScope, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
+        let values = Vec::from_iter(call_trees.iter().flat_map(|trees| self.paths.intern_trees(trees)));
+        let paths = self.paths.as_tree();
         let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {
             self.places = self.call_paths.locate(paths);
@@ -231,7 +231,7 @@ impl ComparisonTable {
     /// Estimates the memory that the table uses once it has all rows.
     pub fn memory_bytes(&self) -> usize {
         let row = self.call_paths.count_nodes() + 2 * TESTED_MAX.min(self.functions.len());
-        let paths = self.paths.memory_bytes() + self.paths.paths().len() * PATH_BYTES;
+        let paths = self.paths.memory_bytes() + self.paths.as_tree().len() * PATH_BYTES;
         paths + self.functions.len() * FUNCTION_BYTES + 4 * TIME_SLICES_MAX * row * size_of::<f64>()
     }
 
@@ -260,11 +260,11 @@ impl ComparisonTable {
         1.0 + branches.map(cost).sum::<f64>() / cost(0).max(f64::MIN_POSITIVE)
     }
 
-    pub(super) fn positions_of(&self, row: TimeSliceOrProcess) -> impl Iterator<Item = usize> {
+    pub(super) fn positions_of(&self, row: ComparisonRowScope) -> impl Iterator<Item = usize> {
         (0..self.rows.len()).filter(move |at| self.rows[*at].0 == row)
     }
 
-    pub(super) fn columns_of(&self, row: TimeSliceOrProcess) -> impl Iterator<Item = (&CostColumn, i64)> {
+    pub(super) fn columns_of(&self, row: ComparisonRowScope) -> impl Iterator<Item = (&CostColumn, i64)> {
         self.positions_of(row).map(|at| (&self.rows[at].1, self.rows[at].2))
     }
 }

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::table::{ComparisonTable, OWN, TOTAL, TimeSliceOrProcess};
+use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL};
 use crate::judge::call_paths::{CostColumn, complement, contains, intersect, join_ranges};
 use crate::judge::controls::{Controls, RATIO_TOLERANCE};
 use crate::judge::growth::CostGrowth;
@@ -184,7 +184,7 @@ impl ControlReader<'_> {
         // already include it.
         let relative_totals = |side: usize| {
             let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
-            let levels = Vec::from_iter(table.columns_of(TimeSliceOrProcess::Slice(side)).map(level));
+            let levels = Vec::from_iter(table.columns_of(ComparisonRowScope::Slice(side)).map(level));
             let mean = levels.iter().sum::<f64>() / levels.len() as f64;
             WeightedLevels::from_levels(levels.iter().map(|level| level / mean))
         };
@@ -308,7 +308,7 @@ impl<'a> Work<'a> {
         &self,
         function: usize,
         by: usize,
-        row: fn(usize) -> TimeSliceOrProcess,
+        row: fn(usize) -> ComparisonRowScope,
         skipped: usize,
     ) -> Option<[WeightedLevels; 2]> {
         let costs = self.table.functions[function].1[by].rows.as_ref()?;
@@ -323,7 +323,7 @@ impl<'a> Work<'a> {
             self.table.functions[function].1[by].samples.map(|samples| samples / self.table.totals[0].max(1e-9));
         if self.skips_warm_up
             && let [Some(all), Some(warm)] =
-                [0, 1].map(|skipped| self.rows(function, by, TimeSliceOrProcess::Slice, skipped))
+                [0, 1].map(|skipped| self.rows(function, by, ComparisonRowScope::Slice, skipped))
         {
             (0..2).for_each(|side| costs[side] *= warm[side].mean() / all[side].mean().max(f64::MIN_POSITIVE));
         }

@@ -3,7 +3,7 @@
 
 use chrono::{DateTime, Datelike as _, Timelike as _};
 
-use super::{Finding, FindingState, ProgressOfBackgroundChecks, Release, ReleaseVerdict};
+use super::{Finding, FindingScanProgress, FindingState, Release, ReleaseVerdict};
 use crate::amount::format_count_with_noun;
 use crate::markup::{format_code, format_words};
 use crate::money::Prices;
@@ -19,7 +19,7 @@ impl Finding {
     }
 }
 
-impl ProgressOfBackgroundChecks {
+impl FindingScanProgress {
     /// Returns a few sentences on how many releases and services were checked, and why the others were not.
     pub fn summarise(&self) -> String {
         if !self.enabled {

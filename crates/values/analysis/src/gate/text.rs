@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::{BenchmarkCheckReport, BenchmarkReport};
 use crate::amount::format_count_with_noun;
-use crate::compare::SlowdownCheckOutcome;
+use crate::compare::RegressionCheckOutcome;
 use crate::markup::{format_code, format_text};
 use crate::percent::{format_percent, format_percent_change};
 
@@ -32,8 +32,8 @@ impl BenchmarkCheckReport {
         let all = format_count_with_noun(self.benchmarks.len(), "benchmark");
         let name = quote_name(&worst.name);
         match worst.comparison.check_cost_growth_limit(self.bound) {
-            SlowdownCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
-            SlowdownCheckOutcome::NotSlower(_) => {
+            RegressionCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
+            RegressionCheckOutcome::NotSlower(_) => {
                 let highs = self.benchmarks.iter().filter_map(|it| it.comparison.ceiling).map(|ceiling| ceiling.high);
                 format!("Not slower by more than {} in any of {all}.", format_percent(highs.fold(0.0, f64::max)))
             }
@@ -124,7 +124,7 @@ impl BenchmarkReport {
     /// includes the largest growth that is still possible.
     pub fn describe_outcome(&self, allowed_growth_fraction: f64) -> String {
         match self.comparison.check_cost_growth_limit(allowed_growth_fraction) {
-            SlowdownCheckOutcome::TooNoisy { high, .. } => {
+            RegressionCheckOutcome::TooNoisy { high, .. } => {
                 format!("cannot tell, up to {}", format_percent_change(high))
             }
             outcome => outcome.name().to_owned(),

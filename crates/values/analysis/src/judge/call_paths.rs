@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::ops::Range;
 
-use flamelake_model::common_divisor;
+use flamelake_model::greatest_common_divisor;
 use flamelake_model::package::is_application_code;
 use flamelake_model::tree::Tree;
 use foldhash::{HashMap, HashMapExt, HashSet};
@@ -387,7 +387,7 @@ pub(crate) fn join_ranges<T: Copy + Ord>(ranges: impl IntoIterator<Item = Range<
 /// their noise depends on the number of samples. Usually all values are multiples of it.
 fn estimate_sample(values: &[i64], usual: f64) -> f64 {
     let values = || values.iter().copied().filter(|value| *value > 0);
-    let common = common_divisor(values()) as f64;
+    let common = greatest_common_divisor(values()) as f64;
     let smallest = values().min().unwrap_or(1) as f64;
     // `common`, the greatest common divisor of all values, is normally the value of one sample. With few stacks it can be too large: if
     // each stack has two samples, it is twice that value. So cap it at ten times `usual`, for example at 100 ms, because profilers sample

@@ -1,7 +1,7 @@
 //! A *contrast* holds two sets of profiles, the baseline and the candidate. It finds the functions that grew more than
 //! their *controls*, the call paths that serve the same requests and are presumed unchanged.
 //!
-//! Such a function is a regression only if no [`NonRegressionReason`] applies to its additional cost.
+//! Such a function is a regression only if no [`RegressionDismissalReason`] applies to its additional cost.
 
 use std::cell::LazyCell;
 
@@ -16,7 +16,7 @@ use super::kinds::{CostHistory, WorkKind, learn_kinds};
 use super::lead::{LeadFinder, LeadFunction, OWN_CODE_SHARE_MIN, SuspectFunction};
 use super::moved::MovedCost;
 use super::noise::{Variance, WeightedLevels, quantile};
-use super::objection::NonRegressionReason;
+use super::objection::RegressionDismissalReason;
 use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
@@ -236,7 +236,7 @@ impl<'a> Contrast<'a> {
         // Application code that allocates more also makes the garbage collector busier. The growth of the runtime may then be large enough
         // to be reported, while that of the responsible application function is not. So search again with a lower minimum growth.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
-            let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.additional_cost());
+            let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.excess_over_expected());
             let leads_with_cause = self.choose_leads(self.list_suspects(bar, least_of_cause));
             if leads_with_cause.first().is_some_and(|lead| lead.is_own) {
                 return Ok(leads_with_cause);
@@ -342,10 +342,11 @@ impl<'a> Contrast<'a> {
         let least = DOUBT_SHARE * self.sides[1].column.total();
         let background = self.call_paths.list_background();
         let requests = self.grown.iter().filter(|(node, _)| !contains(&background, *node));
-        let large = requests
-            .filter(|(_, growth)| growth.actual >= DOUBT_FACTOR * growth.expected && growth.additional_cost() >= least);
+        let large = requests.filter(|(_, growth)| {
+            growth.actual >= DOUBT_FACTOR * growth.expected && growth.excess_over_expected() >= least
+        });
         let (node, growth) =
-            large.max_by(|left, right| left.1.additional_cost().total_cmp(&right.1.additional_cost()))?;
+            large.max_by(|left, right| left.1.excess_over_expected().total_cmp(&right.1.excess_over_expected()))?;
         Some((self.call_paths.name(*node), *growth))
     }
 
@@ -415,12 +416,17 @@ impl<'a> Contrast<'a> {
 
     /// Tests whether a function became more expensive. Returns its growth, or else the first reason why it is not a regression. Expensive
     /// checks come last, because they read the profiles of single processes.
-    fn test(&self, function: &'a Function, bar: Bar, least: f64) -> Result<SuspectFunction<'a>, NonRegressionReason> {
+    fn test(
+        &self,
+        function: &'a Function,
+        bar: Bar,
+        least: f64,
+    ) -> Result<SuspectFunction<'a>, RegressionDismissalReason> {
         let after = &self.sides[1].column;
         let expectation = self.expect(function);
         let growth_in = |column: &CostColumn| expectation.growth_in(&expectation.judged, column);
         let growth @ CostGrowth { actual, expected } = growth_in(after);
-        let excess = growth.additional_cost();
+        let excess = growth.excess_over_expected();
         // Some of the function's call paths have no unchanged code to be compared with. They are assumed not to have grown.
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
@@ -462,31 +468,33 @@ impl<'a> Contrast<'a> {
         // A growth that fades over time is only a warm-up. After a start, a just-in-time compiler is busy for minutes, and cold code and
         // cold caches cost extra.
         let level = |period: Option<&CostColumn>| {
-            period.map_or(0.0, |column| growth_in(column).additional_cost() / column.total())
+            period.map_or(0.0, |column| growth_in(column).excess_over_expected() / column.total())
         };
         let fades = || level(self.periods.last()) < (1.0 - SHOWN_FRACTION_MIN) * level(self.periods.first());
         let is_early = matches!(self.occasion, ContrastPurpose::Release { is_early: true, .. });
         let processes = &self.sides[1].processes;
-        let objections: [(NonRegressionReason, &dyn Fn() -> bool); 11] = [
-            (NonRegressionReason::TooSmall, &|| excess < least.max(bar.of_function * suspect.growth.expected)),
-            (NonRegressionReason::Replaced, &|| self.is_replaced(&suspect)),
-            (NonRegressionReason::ConstantWork, &is_constant),
-            (NonRegressionReason::UnclearWork, &|| {
+        let objections: [(RegressionDismissalReason, &dyn Fn() -> bool); 11] = [
+            (RegressionDismissalReason::TooSmall, &|| excess < least.max(bar.of_function * suspect.growth.expected)),
+            (RegressionDismissalReason::Replaced, &|| self.is_replaced(&suspect)),
+            (RegressionDismissalReason::ConstantWork, &is_constant),
+            (RegressionDismissalReason::UnclearWork, &|| {
                 actual - expectation.cost_at_quantile(after, GENEROUS) < excess / 2.0
             }),
-            (NonRegressionReason::NotLasting, &|| !self.periods.iter().all(|period| shows(&period))),
-            (NonRegressionReason::Moved, &|| {
+            (RegressionDismissalReason::NotLasting, &|| !self.periods.iter().all(|period| shows(&period))),
+            (RegressionDismissalReason::Moved, &|| {
                 self.moved.moved_into(function, &expectation.judged, after) > excess / 2.0
             }),
-            (NonRegressionReason::WarmUp, &|| {
+            (RegressionDismissalReason::WarmUp, &|| {
                 is_early && (origin_of(&function.name) == CodeOrigin::Runtime || fades())
             }),
-            (NonRegressionReason::Noise, &|| is_noise(0.0)),
-            (NonRegressionReason::FasterNeighbour, &|| {
+            (RegressionDismissalReason::Noise, &|| is_noise(0.0)),
+            (RegressionDismissalReason::FasterNeighbour, &|| {
                 self.has_faster_neighbour(function, actual / expected, DOMINANT_SHARE)
             }),
-            (NonRegressionReason::OddProcess, &|| processes.iter().filter(shows).count() * 4 < processes.len() * 3),
-            (NonRegressionReason::Noise, &|| is_noise(of_process())),
+            (RegressionDismissalReason::OddProcess, &|| {
+                processes.iter().filter(shows).count() * 4 < processes.len() * 3
+            }),
+            (RegressionDismissalReason::Noise, &|| is_noise(of_process())),
         ];
         objections.into_iter().find(|(_, applies)| applies()).map_or(Ok(suspect), |(objection, _)| Err(objection))
     }
@@ -518,7 +526,7 @@ impl<'a> Contrast<'a> {
 
     /// Whether most of a function's additional cost has only moved there from other call paths.
     pub(crate) fn has_moved(&self, SuspectFunction { function, growth }: &SuspectFunction<'_>) -> bool {
-        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.additional_cost() / 2.0
+        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.excess_over_expected() / 2.0
     }
 
     /// Whether `function` may only seem to have grown by `factor`, because the reference code that it is compared with became faster. Two

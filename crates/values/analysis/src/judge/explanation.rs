@@ -39,8 +39,8 @@ impl CostGrowthExplanation {
     }
 
     /// Returns a stack filter that keeps only the stacks through the callee with the additional cost. Query the function's source lines
-    /// with it, and pass them to [`Self::choose_source_line`]. The filter is empty if there is no such callee.
-    pub fn build_callee_stack_filter(&self) -> String {
+    /// with it, and pass them to [`Self::set_blamed_line`]. The filter is empty if there is no such callee.
+    pub fn blamed_callee_filter(&self) -> String {
         match self.callee() {
             "" => String::new(),
             callee => format_filter_term("focus", &format!("name:{callee}")),
@@ -48,7 +48,7 @@ impl CostGrowthExplanation {
     }
 
     /// Sets `place` to the source line that is responsible for the growth. `lines` are the costs of the function's lines in the candidate.
-    pub fn choose_source_line(&mut self, lines: &[SourceLineCost]) {
+    pub fn set_blamed_line(&mut self, lines: &[SourceLineCost]) {
         // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
         if matches!(self.cause, Some(LanguageRuntimeActivity::GarbageCollection | LanguageRuntimeActivity::Compilation))
         {

@@ -33,14 +33,14 @@ pub struct CostGrowth {
 
 impl CostGrowth {
     /// Returns the actual cost minus the expected cost.
-    pub fn additional_cost(self) -> f64 {
+    pub fn excess_over_expected(self) -> f64 {
         self.actual - self.expected
     }
 
     /// Returns the relative growth: the additional cost divided by the mean of the actual and the expected cost. For example, a cost that
     /// tripled gives 1, and a new function gives 2.
     pub(crate) fn rise(self) -> f64 {
-        self.additional_cost() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
+        self.excess_over_expected() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
 
     /// Whether the function had practically no cost before: at most a thousandth of its cost now. Exactly 0 is not required, because a few

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Objection")]
-pub enum NonRegressionReason {
+pub enum RegressionDismissalReason {
     /// The additional cost is below the reporting threshold.
     TooSmall,
     /// The additional cost is in new functions that replace old ones, as after a rename. The caller of the old and the new functions is
@@ -39,7 +39,7 @@ pub enum NonRegressionReason {
     Other,
 }
 
-impl NonRegressionReason {
+impl RegressionDismissalReason {
     /// Returns this reason as the end of a sentence about a function's growth, such as "is within the noise".
     pub fn describe(self) -> &'static str {
         match self {

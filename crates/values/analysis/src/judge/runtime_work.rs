@@ -61,7 +61,7 @@ impl LanguageRuntimeActivity {
     }
 
     /// A regular expression for the functions that collect garbage.
-    pub fn garbage_collector_regex() -> String {
+    pub fn gc_function_name_regex() -> String {
         let escape = |name: &&str| name.replace('.', "[.]").replace('(', "[(]").replace(')', "[)]");
         format!("({})$", COLLECTORS.iter().chain(OTHER_COLLECTORS).map(escape).collect::<Vec<_>>().join("|"))
     }

@@ -43,7 +43,8 @@ fn owned(types: &[&str]) -> Vec<String> {
 }
 
 fn resolve(name: &str, types: &[&str]) -> Result<Vec<String>, Vec<String>> {
-    resolve_profile_types(name, &owned(types)).map_err(|error| error.candidates.into_iter().map(|kind| kind.name).collect())
+    resolve_profile_types(name, &owned(types))
+        .map_err(|error| error.candidates.into_iter().map(|kind| kind.name).collect())
 }
 
 #[test]
@@ -95,7 +96,7 @@ fn memory_of_a_jvm_without_live_bytes_is_its_allocations() {
 
 #[test]
 fn every_listed_name_resolves_to_its_types() {
-    let kinds = group_types_by_measurement(&owned(&ALL));
+    let kinds = group_equivalent_profile_types(&owned(&ALL));
     let names: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
     assert_eq!(names[..7], ["cpu", "wall", "memory", "alloc", "goroutines", "mutex", "block"]);
     assert_eq!(
@@ -128,7 +129,7 @@ fn one_of_two_equal_measurements_is_preferred() {
         (CPU, CPU, [false, false]),
     ] {
         assert_eq!(
-            [is_better_source_of_measurement(one, other), is_better_source_of_measurement(other, one)],
+            [supersedes_profile_type(one, other), supersedes_profile_type(other, one)],
             expected,
             "{one} {other}"
         );

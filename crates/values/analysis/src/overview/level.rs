@@ -25,7 +25,7 @@ const GROWTH_MIN: f64 = 0.25;
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Deviation")]
-pub struct DeviationFromTimeSeriesMedian {
+pub struct BaselineDeviation {
     /// The start of the deviation's first time step, in Unix milliseconds.
     pub from_ms: i64,
     /// The end of the deviation's last time step, in Unix milliseconds.
@@ -38,7 +38,7 @@ pub struct DeviationFromTimeSeriesMedian {
 
 /// The usual value of a time series, and how much the series normally varies around it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct TimeSeriesMedianAndSpread {
+pub struct SeriesBaseline {
     /// The median of the values of the time series.
     pub value: f64,
     spread: f64,
@@ -46,7 +46,7 @@ pub struct TimeSeriesMedianAndSpread {
 
 /// Returns the smallest change of a value that is worth reporting to an on-call engineer. The change is absolute, and in `value_unit`,
 /// such as `cores` or `bytes/s`.
-pub fn min_reportable_change(value_unit: &str) -> f64 {
+pub fn min_reportable_absolute_change(value_unit: &str) -> f64 {
     match value_unit {
         "cores" => 0.01,
         "seconds/s" => 0.1,
@@ -62,7 +62,7 @@ fn median(values: &[f64]) -> f64 {
     sorted[sorted.len() / 2]
 }
 
-impl TimeSeriesMedianAndSpread {
+impl SeriesBaseline {
     /// Computes the usual level of `values`. Returns `None` if there are too few values.
     pub fn from_values(values: &[f64]) -> Option<Self> {
         let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
@@ -72,13 +72,9 @@ impl TimeSeriesMedianAndSpread {
 
     /// Lists the periods in which a series differs from this usual level, the largest difference first. Each of `points` is the start of a
     /// time step and the value in that step.
-    pub fn find_deviations(
-        self,
-        points: &[TimedValue],
-        step_ms: i64,
-        value_unit: &str,
-    ) -> Vec<DeviationFromTimeSeriesMedian> {
-        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_change(value_unit));
+    pub fn find_deviations(self, points: &[TimedValue], step_ms: i64, value_unit: &str) -> Vec<BaselineDeviation> {
+        let margin =
+            (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_absolute_change(value_unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
         let mut found = Vec::new();
         for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
@@ -88,14 +84,14 @@ impl TimeSeriesMedianAndSpread {
                 continue;
             }
             let value = run.iter().map(|(_, value)| value).sum::<f64>() / run.len() as f64;
-            found.push(DeviationFromTimeSeriesMedian {
+            found.push(BaselineDeviation {
                 from_ms: run[0].0,
                 until_ms: run[run.len() - 1].0 + step_ms,
                 value,
                 is_spike,
             });
         }
-        let size = |deviation: &DeviationFromTimeSeriesMedian| (deviation.value - self.value).abs();
+        let size = |deviation: &BaselineDeviation| (deviation.value - self.value).abs();
         found.sort_by(|one, other| size(other).total_cmp(&size(one)));
         found
     }
@@ -116,7 +112,7 @@ pub fn detect_steady_growth(values: &[f64], value_unit: &str) -> Option<SteadyGr
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
     let growth = quarters[3] - quarters[0];
-    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_change(value_unit));
+    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_absolute_change(value_unit));
     let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
     (is_large && is_steady).then_some(SteadyGrowth { start_level: quarters[0], end_level: quarters[3] })
 }
@@ -127,8 +123,7 @@ mod tests {
 
     fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
         let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
-        let level =
-            TimeSeriesMedianAndSpread::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
+        let level = SeriesBaseline::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
         level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
     }
 

@@ -1,7 +1,7 @@
 //! Instructions, per SDK, for enabling the kinds of profile that a service does not send.
 
 use super::MissingProfileKind;
-use super::topic::ServiceOverviewTopic;
+use super::topic::ProfileCategory;
 
 /// The labels whose values name an SDK.
 pub const SDK_LABELS: [&str; 3] = ["pyroscope_spy", "otel.scope.name", "otel_scope_name"];
@@ -10,44 +10,44 @@ struct Sdk {
     /// The suffixes by which this SDK is recognised in the values of [`SDK_LABELS`].
     marks: [&'static str; 2],
     /// The topics that the SDK can record, each with the instruction for enabling it.
-    advice: &'static [(ServiceOverviewTopic, &'static str)],
+    advice: &'static [(ProfileCategory, &'static str)],
 }
 
 #[rustfmt::skip]
 const SDKS: [Sdk; 6] = [
     Sdk { marks: ["gospy", "pyroscope/go"], advice: &[
-        (ServiceOverviewTopic::Cpu, "Add `ProfileCPU` to `ProfileTypes`."),
-        (ServiceOverviewTopic::Waiting, "Call `runtime.SetMutexProfileFraction(5)` and `runtime.SetBlockProfileRate(10000)`, and add `ProfileMutexDuration` and `ProfileBlockDuration` to `ProfileTypes`."),
-        (ServiceOverviewTopic::Allocations, "Add `ProfileAllocSpace` to `ProfileTypes`."),
-        (ServiceOverviewTopic::Memory, "Add `ProfileInuseSpace` to `ProfileTypes`."),
-        (ServiceOverviewTopic::Goroutines, "Add `ProfileGoroutines` to `ProfileTypes`."),
+        (ProfileCategory::Cpu, "Add `ProfileCPU` to `ProfileTypes`."),
+        (ProfileCategory::Waiting, "Call `runtime.SetMutexProfileFraction(5)` and `runtime.SetBlockProfileRate(10000)`, and add `ProfileMutexDuration` and `ProfileBlockDuration` to `ProfileTypes`."),
+        (ProfileCategory::Allocations, "Add `ProfileAllocSpace` to `ProfileTypes`."),
+        (ProfileCategory::Memory, "Add `ProfileInuseSpace` to `ProfileTypes`."),
+        (ProfileCategory::Goroutines, "Add `ProfileGoroutines` to `ProfileTypes`."),
     ] },
     Sdk { marks: ["pyspy", "pyroscope/python"], advice: &[
-        (ServiceOverviewTopic::Waiting, "By default, Python's SDK records only CPU time. With `oncpu=False, gil_only=False` in `pyroscope.configure`, waiting counts in the CPU profile."),
-        (ServiceOverviewTopic::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
+        (ProfileCategory::Waiting, "By default, Python's SDK records only CPU time. With `oncpu=False, gil_only=False` in `pyroscope.configure`, waiting counts in the CPU profile."),
+        (ProfileCategory::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
     ] },
     Sdk { marks: ["javaspy", "pyroscope/java"], advice: &[
-        (ServiceOverviewTopic::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` for locks, and `PYROSCOPE_PROFILER_EVENT=wall` for all waiting."),
-        (ServiceOverviewTopic::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
-        (ServiceOverviewTopic::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations."),
+        (ProfileCategory::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` for locks, and `PYROSCOPE_PROFILER_EVENT=wall` for all waiting."),
+        (ProfileCategory::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
+        (ProfileCategory::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations."),
     ] },
     Sdk { marks: ["nodespy", "pyroscope/nodejs"], advice: &[
-        (ServiceOverviewTopic::Cpu, "Pass `wall: { collectCpuTime: true }` to `Pyroscope.init`."),
-        (ServiceOverviewTopic::Waiting, "Call `Pyroscope.startWallProfiling()`."),
-        (ServiceOverviewTopic::Memory, "Call `Pyroscope.startHeapProfiling()`."),
+        (ProfileCategory::Cpu, "Pass `wall: { collectCpuTime: true }` to `Pyroscope.init`."),
+        (ProfileCategory::Waiting, "Call `Pyroscope.startWallProfiling()`."),
+        (ProfileCategory::Memory, "Call `Pyroscope.startHeapProfiling()`."),
     ] },
     Sdk { marks: ["rbspy", "pyroscope/ruby"], advice: &[
-        (ServiceOverviewTopic::Waiting, "By default, Ruby's SDK records only CPU time. With `config.oncpu = false`, waiting counts in the CPU profile."),
+        (ProfileCategory::Waiting, "By default, Ruby's SDK records only CPU time. With `config.oncpu = false`, waiting counts in the CPU profile."),
     ] },
     Sdk { marks: ["dotnetspy", "pyroscope/dotnet"], advice: &[
-        (ServiceOverviewTopic::Waiting, "Set `PYROSCOPE_PROFILING_WALLTIME_ENABLED=true` and `PYROSCOPE_PROFILING_LOCK_ENABLED=true`."),
-        (ServiceOverviewTopic::Allocations, "Set `PYROSCOPE_PROFILING_ALLOCATION_ENABLED=true`."),
-        (ServiceOverviewTopic::Memory, "Set `PYROSCOPE_PROFILING_HEAP_ENABLED=true`."),
+        (ProfileCategory::Waiting, "Set `PYROSCOPE_PROFILING_WALLTIME_ENABLED=true` and `PYROSCOPE_PROFILING_LOCK_ENABLED=true`."),
+        (ProfileCategory::Allocations, "Set `PYROSCOPE_PROFILING_ALLOCATION_ENABLED=true`."),
+        (ProfileCategory::Memory, "Set `PYROSCOPE_PROFILING_HEAP_ENABLED=true`."),
     ] },
 ];
 
-const OTHER_PROFILERS: &[(ServiceOverviewTopic, &str)] = &[(
-    ServiceOverviewTopic::Waiting,
+const OTHER_PROFILERS: &[(ProfileCategory, &str)] = &[(
+    ProfileCategory::Waiting,
     "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
 )];
 
@@ -56,17 +56,17 @@ const OTHER_PROFILERS: &[(ServiceOverviewTopic, &str)] = &[(
 pub fn list_missing_profile_kinds(
     service: &str,
     sdk_label_values: &[&str],
-    received_topics: &[ServiceOverviewTopic],
+    received_topics: &[ProfileCategory],
 ) -> Vec<MissingProfileKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
-    let describe = |&(topic, how): &(ServiceOverviewTopic, &str)| {
+    let describe = |&(topic, how): &(ProfileCategory, &str)| {
         let what = match topic {
-            ServiceOverviewTopic::Cpu => "CPU time",
-            ServiceOverviewTopic::Waiting => "waiting",
-            ServiceOverviewTopic::Allocations => "allocations",
-            ServiceOverviewTopic::Memory => "memory in use",
-            ServiceOverviewTopic::Goroutines | ServiceOverviewTopic::Other => "goroutines",
+            ProfileCategory::Cpu => "CPU time",
+            ProfileCategory::Waiting => "waiting",
+            ProfileCategory::Allocations => "allocations",
+            ProfileCategory::Memory => "memory in use",
+            ProfileCategory::Goroutines | ProfileCategory::Other => "goroutines",
         };
         MissingProfileKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
     };
@@ -82,17 +82,16 @@ mod tests {
         let python = list_missing_profile_kinds(
             "recs",
             &["com.grafana.pyroscope/python"],
-            &[ServiceOverviewTopic::Cpu, ServiceOverviewTopic::Memory],
+            &[ProfileCategory::Cpu, ProfileCategory::Memory],
         );
         assert!(python.len() == 1 && python[0].text.contains("oncpu=False"), "{python:?}");
         assert_eq!(
-            list_missing_profile_kinds("shop", &["gospy"], &[ServiceOverviewTopic::Cpu, ServiceOverviewTopic::Waiting])
-                .len(),
+            list_missing_profile_kinds("shop", &["gospy"], &[ProfileCategory::Cpu, ProfileCategory::Waiting]).len(),
             3
         );
         assert_eq!(
-            list_missing_profile_kinds("native", &[], &[ServiceOverviewTopic::Cpu])[0].topic,
-            ServiceOverviewTopic::Waiting
+            list_missing_profile_kinds("native", &[], &[ProfileCategory::Cpu])[0].topic,
+            ProfileCategory::Waiting
         );
     }
 }

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kind::{
-    MeasurementKind, group_types_by_measurement, is_same_or_similar_measurement, most_common_profile_type,
+    ProfileTypeGroup, group_equivalent_profile_types, is_same_or_similar_measurement, most_common_profile_type,
 };
 use crate::reading::rate_unit_and_conversion_factor;
 use crate::type_name::sample_unit_of;
@@ -34,7 +34,7 @@ pub const OWN_CODE_IN_HANDLERS_FILTER: &str =
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[schemars(rename = "Topic")]
-pub enum ServiceOverviewTopic {
+pub enum ProfileCategory {
     /// Time on a CPU.
     Cpu,
     /// Time other than CPU time: waiting for locks, channels or I/O, and wall-clock time.
@@ -49,9 +49,9 @@ pub enum ServiceOverviewTopic {
     Other,
 }
 
-impl ServiceOverviewTopic {
+impl ProfileCategory {
     /// Returns the topic under which the service overview shows a kind of measurement.
-    pub fn from_measurement_kind(kind: &MeasurementKind) -> Self {
+    pub fn from_type_group(kind: &ProfileTypeGroup) -> Self {
         let id = &kind.types[0];
         let is_like = |name: &str| is_same_or_similar_measurement(most_common_profile_type(name), id);
         let unit = ProfileType::parse(id).map(|id| rate_unit_and_conversion_factor(&id).0).unwrap_or_default();
@@ -69,19 +69,19 @@ impl ServiceOverviewTopic {
 
 /// Returns the kinds of measurement among `profile_type_ids`, sorted by topic. If a profile has both a count and another unit, the count is
 /// left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
-pub fn list_overview_measurement_kinds(profile_type_ids: &[String]) -> Vec<MeasurementKind> {
+pub fn group_types_for_overview(profile_type_ids: &[String]) -> Vec<ProfileTypeGroup> {
     let is_count = |id: &str| sample_unit_of(id) == "count";
     let has_amount = |id: &str| {
         profile_type_ids.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next())
     };
-    let mut kinds = group_types_by_measurement(profile_type_ids);
+    let mut kinds = group_equivalent_profile_types(profile_type_ids);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
-    kinds.sort_by_key(ServiceOverviewTopic::from_measurement_kind);
+    kinds.sort_by_key(ProfileCategory::from_type_group);
     kinds
 }
 
 /// Returns the display name of a kind of measurement.
-pub fn measurement_display_name(kind_name: &str) -> &str {
+pub fn profile_kind_title(kind_name: &str) -> &str {
     match kind_name {
         "cpu" => "CPU",
         "wall" => "Wall clock",
@@ -96,9 +96,8 @@ pub fn measurement_display_name(kind_name: &str) -> &str {
 
 /// Whether a kind of measurement, such as wall-clock time, includes idle threads that wait for work. The idle time of those threads then
 /// hides the waiting that slows requests down.
-pub fn includes_idle_thread_time(kind: &MeasurementKind) -> bool {
-    ServiceOverviewTopic::from_measurement_kind(kind) == ServiceOverviewTopic::Waiting
-        && !is_lock_wait_measurement(&kind.name)
+pub fn includes_idle_thread_time(kind: &ProfileTypeGroup) -> bool {
+    ProfileCategory::from_type_group(kind) == ProfileCategory::Waiting && !is_lock_wait_measurement(&kind.name)
 }
 
 /// Whether the kind of measurement with this name, such as `mutex`, covers only the time spent waiting for locks.
@@ -122,7 +121,7 @@ mod tests {
             "process_cpu:cpu:nanoseconds:cpu:nanoseconds",
             "process_cpu:samples:count:cpu:nanoseconds",
         ];
-        let kinds = list_overview_measurement_kinds(&types.map(str::to_owned));
+        let kinds = group_types_for_overview(&types.map(str::to_owned));
         let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
         assert_eq!(names, ["cpu", "mutex", "block", "memory", "goroutines"]);
         assert_eq!(Vec::from_iter(kinds.iter().map(includes_idle_thread_time)), [false, false, true, false, false]);

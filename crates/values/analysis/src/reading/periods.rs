@@ -73,7 +73,7 @@ impl ConsecutivePushes {
     }
 
     /// Returns `sum` extrapolated over the gaps between the profiles. For example, it is six times `sum` for 10 s of every minute.
-    pub fn extrapolated_sum(&self) -> f64 {
+    pub fn sum_extrapolated_over_gaps(&self) -> f64 {
         self.sum as f64 * self.weight
     }
 

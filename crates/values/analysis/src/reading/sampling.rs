@@ -3,7 +3,7 @@
 
 use flamelake_model::coverage::SampleSumsOfLabelGroup;
 
-use super::{PushHistoryOfProcess, QueryResultCaveat};
+use super::{ProcessPushHistory, QueryResultCaveat};
 
 /// Returns the lowest fraction of profiles that a sampling rule kept, or 1 if no rule applied.
 ///
@@ -19,7 +19,7 @@ pub(super) fn take_kept_share(groups: &mut Vec<SampleSumsOfLabelGroup>, labels: 
         let is_same = next.group == sums.group;
         if is_same {
             sums.sums.append(&mut next.sums);
-            SampleSumsOfLabelGroup::merge_sums_by_summary_index(&mut sums.sums);
+            SampleSumsOfLabelGroup::sort_and_sum_duplicates(&mut sums.sums);
         }
         is_same
     });
@@ -34,7 +34,7 @@ fn probability(annotation: &str) -> Option<f64> {
 }
 
 /// Returns a warning if sampling rules have dropped profiles of some of the processes.
-pub(super) fn sampling_note(processes: &[PushHistoryOfProcess]) -> Option<QueryResultCaveat> {
+pub(super) fn sampling_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
     let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
     let is_uniform = processes.iter().all(|process| process.kept_share == lowest);
     let percent = (lowest * 1e5).round() / 1e3;

@@ -1,6 +1,6 @@
 //! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
-use super::{AggregatedProfileValues, AggregationMethod, GroupTally, PushHistoryOfProcess, TimeSteps};
+use super::{AggregatedProfileValues, AggregationMethod, GroupTally, ProcessPushHistory, TimeSteps};
 
 impl AggregatedProfileValues {
     /// The time steps that the series of the total and of all groups share.
@@ -31,7 +31,7 @@ impl AggregatedProfileValues {
         if self.processes.len() < 2 {
             return 1;
         }
-        let interval_and_value = |process: &PushHistoryOfProcess| {
+        let interval_and_value = |process: &ProcessPushHistory| {
             let (held_ms, pushes) = process
                 .periods
                 .iter()
@@ -62,11 +62,11 @@ impl AggregatedProfileValues {
     }
 
     /// The plain sum of the profiles that begin in each step. `None` where none begins.
-    pub fn ungrouped_sample_sums_by_step(&self) -> Vec<Option<i64>> {
+    pub fn raw_sums_by_step(&self) -> Vec<Option<i64>> {
         self.sums_by_step(&self.total)
     }
 
-    /// Like [`ungrouped_sample_sums_by_step`](Self::ungrouped_sample_sums_by_step), but only for the samples whose group-by labels have
+    /// Like [`raw_sums_by_step`](Self::raw_sums_by_step), but only for the samples whose group-by labels have
     /// the values in `group_by_values`.
     pub(crate) fn sample_sum_series_for_group(&self, group_by_values: &[Option<String>]) -> Vec<Option<i64>> {
         self.sums_by_step(self.find_group(group_by_values))

@@ -39,7 +39,7 @@ impl TimeSteps {
     ///
     /// The length is close to the step length that would be chosen automatically for the range. The total over the range therefore does not
     /// depend on the step length that a client requests.
-    pub fn interval_for_summarising_pushes_ms(self) -> i64 {
+    pub fn push_summary_resolution_ms(self) -> i64 {
         const TRIES_MAX: i64 = 1000;
         let parts = (self.step_ms / round_step_ms(self.range)).max(1);
         (parts..parts.saturating_add(TRIES_MAX))

@@ -48,14 +48,14 @@ fn read(
 ) -> AggregatedProfileValues {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = PushSummaries::new(steps.interval_for_summarising_pushes_ms());
+    let mut coverage = PushSummaries::new(steps.push_summary_resolution_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
                 Some(if *name == "pod" { push.pod } else { handler }.to_owned()).filter(|it| !it.is_empty())
             };
             let mut summary =
-                ConsecutivePushesSummary::from_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
+                ConsecutivePushesSummary::from_single_profile(START_MS + push.time_ms, push.duration_ms * 1_000_000);
             if at > 0 {
                 summary.pushes = 0;
                 summary.timed_pushes = 0;
@@ -65,8 +65,7 @@ fn read(
                 vec![SampleSumsOfLabelGroup { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
             let processes =
                 vec![PushSummariesOfProcess { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage
-                .merge(PushSummaries { processes, ..PushSummaries::new(steps.interval_for_summarising_pushes_ms()) });
+            coverage.merge(PushSummaries { processes, ..PushSummaries::new(steps.push_summary_resolution_ms()) });
         }
     }
     let mut sample_labels = SampleLabelNames::default();
@@ -102,7 +101,7 @@ fn named(expected: &[(&str, f64)]) -> Vec<(String, f64)> {
 }
 
 fn kinds(readings: &AggregatedProfileValues) -> Vec<String> {
-    readings.notes().into_iter().map(|note| note.kind).collect()
+    readings.caveats().into_iter().map(|note| note.kind).collect()
 }
 
 /// Returns the pushes of processes with different push patterns. Each process uses one core for an hour.
@@ -131,7 +130,7 @@ fn one_core_is_one_core_in_every_rhythm_range_and_step() {
             let series: Vec<f64> = readings.total_value_series().into_iter().flatten().collect();
             assert!(!series.is_empty());
             series.into_iter().for_each(|value| assert_near(value, 1.0, 1e-9));
-            assert_eq!(readings.ungrouped_sample_sums_by_step().into_iter().flatten().sum::<i64>(), total.sum);
+            assert_eq!(readings.raw_sums_by_step().into_iter().flatten().sum::<i64>(), total.sum);
             assert_eq!(kinds(&readings), if seconds == 3600 { &[][..] } else { &["partial_coverage"] });
         }
     }
@@ -176,7 +175,7 @@ fn a_pause_is_not_covered() {
         let total = read(CPU, &pushes, seconds, &[], None).total();
         assert_eq!((total.seconds, &*total.text), (1200.0, "2.00 cores"));
     }
-    let notes = read(CPU, &pushes, 3600, &[], None).notes();
+    let notes = read(CPU, &pushes, 3600, &[], None).caveats();
     assert_eq!(notes[0].text, "Profiles cover 20.0 min of the range of 1.00h. The rate is for that time.");
 }
 
@@ -269,7 +268,7 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
 
 /// Computes the value of some pushes from weight groups, in the same way as a table of functions does.
 fn by_weight_groups(readings: &AggregatedProfileValues, pushes: &[Push]) -> f64 {
-    let of_weight_group = |weight_group: ProfilesWithSameScaleFactor| {
+    let of_weight_group = |weight_group: EqualWeightProfiles| {
         let is_member = |push: &&Push| {
             let holds = |(from, to): &(i64, i64)| (*from..=*to).contains(&(START_MS + push.time_ms));
             let id = fingerprint_process(&process(push.pod));

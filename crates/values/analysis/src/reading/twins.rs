@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::label_meaning::WellKnownLabelKind::{self, Container, Host, Pod, ProcessId};
 use flamelake_model::label_name::SERVICE_NAME;
 
-use super::{PushHistoryOfProcess, QueryResultCaveat};
+use super::{ProcessPushHistory, QueryResultCaveat};
 
 /// Maximum number of profilers that are compared within one pod or service, and of processes per profiler. Without this limit, comparing
 /// all pairs would take quadratic time.
@@ -19,12 +19,12 @@ const NAMED_MAX: usize = 5;
 type Profiler<'a> = (usize, [&'a str; WellKnownLabelKind::Profiler.label_names().len()]);
 
 /// Returns a warning if some processes seem to be measured twice.
-pub(super) fn twins_note(processes: &[PushHistoryOfProcess]) -> Option<QueryResultCaveat> {
+pub(super) fn twins_note(processes: &[ProcessPushHistory]) -> Option<QueryResultCaveat> {
     let first = profiler(processes.first()?);
     if processes.iter().all(|process| profiler(process) == first) {
         return None;
     }
-    let mut neighbours: BTreeMap<(usize, &str), BTreeMap<Profiler<'_>, Vec<&PushHistoryOfProcess>>> = BTreeMap::new();
+    let mut neighbours: BTreeMap<(usize, &str), BTreeMap<Profiler<'_>, Vec<&ProcessPushHistory>>> = BTreeMap::new();
     for process in processes {
         let keys = [place(process), Some(service(process))].into_iter().enumerate();
         for key in keys.filter_map(|(kind, value)| Some((kind, value?))) {
@@ -34,7 +34,7 @@ pub(super) fn twins_note(processes: &[PushHistoryOfProcess]) -> Option<QueryResu
     }
     let mut services = BTreeSet::new();
     for by_profiler in neighbours.values() {
-        let lists: Vec<&Vec<&PushHistoryOfProcess>> = by_profiler.values().take(COMPARED_MAX).collect();
+        let lists: Vec<&Vec<&ProcessPushHistory>> = by_profiler.values().take(COMPARED_MAX).collect();
         for (at, one) in lists.iter().enumerate().flat_map(|(at, list)| list.iter().map(move |one| (at, one))) {
             for other in lists[at + 1..].iter().copied().flatten().filter(|other| are_twins(one, other)) {
                 services.extend([service(one), service(other)]);
@@ -50,22 +50,22 @@ pub(super) fn twins_note(processes: &[PushHistoryOfProcess]) -> Option<QueryResu
     (!services.is_empty()).then(|| QueryResultCaveat::new("two_profilers", text))
 }
 
-fn profiler(process: &PushHistoryOfProcess) -> Profiler<'_> {
+fn profiler(process: &ProcessPushHistory) -> Profiler<'_> {
     let value = |at: usize| {
         process.labels.get(WellKnownLabelKind::Profiler.label_names()[at]).filter(|value| *value != "unknown")
     };
     (process.part, std::array::from_fn(|at| value(at).unwrap_or_default()))
 }
 
-fn service(process: &PushHistoryOfProcess) -> &str {
+fn service(process: &ProcessPushHistory) -> &str {
     process.labels.value_or_empty(SERVICE_NAME)
 }
 
-fn place(process: &PushHistoryOfProcess) -> Option<&str> {
+fn place(process: &ProcessPushHistory) -> Option<&str> {
     Pod.find_label_value(&process.labels).or_else(|| Host.find_label_value(&process.labels))
 }
 
-fn are_twins(one: &PushHistoryOfProcess, other: &PushHistoryOfProcess) -> bool {
+fn are_twins(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
     let agrees = |meaning: WellKnownLabelKind| {
         Some(meaning.find_label_value(&one.labels)? == meaning.find_label_value(&other.labels)?)
     };
@@ -91,9 +91,9 @@ fn are_twins(one: &PushHistoryOfProcess, other: &PushHistoryOfProcess) -> bool {
 }
 
 /// Whether one process runs for most of the other's uptime. When one profiler replaces another, they overlap only briefly.
-fn run_together(one: &PushHistoryOfProcess, other: &PushHistoryOfProcess) -> bool {
+fn run_together(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
     let uptime =
-        |process: &PushHistoryOfProcess| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
+        |process: &ProcessPushHistory| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
     let (Some(one), Some(other)) = (uptime(one), uptime(other)) else { return false };
     let overlap_ms = one.1.min(other.1) - one.0.max(other.0);
     overlap_ms > 0 && overlap_ms > (one.1 - one.0).min(other.1 - other.0) / 2

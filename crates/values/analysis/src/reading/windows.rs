@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::label_name;
 
-use super::{ConsecutivePushes, PushHistoryOfProcess};
+use super::{ConsecutivePushes, ProcessPushHistory};
 
 /// The time allowed for a profile to reach the server after it ends. If the next profile of a process takes longer, the process counts as
 /// stopped.
@@ -44,7 +44,7 @@ pub struct RateWindows {
 impl RateWindows {
     /// Builds one window of the length `window_ms` for each time in `window_ends_ms`. `now_ms` decides which processes may still be
     /// running.
-    pub fn new(processes: &[PushHistoryOfProcess], window_ends_ms: &[i64], window_ms: i64, now_ms: i64) -> Self {
+    pub fn new(processes: &[ProcessPushHistory], window_ends_ms: &[i64], window_ms: i64, now_ms: i64) -> Self {
         let spans = Spans::new(processes, now_ms);
         let windows = Windows::new(window_ends_ms, window_ms, &spans);
         Self { spans, windows }
@@ -140,13 +140,13 @@ impl Spans {
     /// A profile arrives only after it has ended, so every graph would drop near the present. To avoid that, the last period of a process
     /// is extended until its next profile is overdue. It is not extended if the process has sent only one profile, or if a new process of
     /// the service has replaced it.
-    fn new(processes: &[PushHistoryOfProcess], now_ms: i64) -> Self {
+    fn new(processes: &[ProcessPushHistory], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
             let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
             *newest = process.periods.first().map_or(*newest, |period| period.first_ms.max(*newest));
         }
-        let spans = |process: &PushHistoryOfProcess| {
+        let spans = |process: &ProcessPushHistory| {
             let mut spans: Vec<Span> = process.periods.iter().map(Span::of).collect();
             if let (Some(span), Some(period)) = (spans.last_mut(), process.periods.last()) {
                 let duration_ms = period.duration_ns / 1_000_000 / period.pushes.max(1) as i64;
@@ -189,7 +189,7 @@ impl Spans {
     }
 }
 
-fn service_of(process: &PushHistoryOfProcess) -> &str {
+fn service_of(process: &ProcessPushHistory) -> &str {
     process.labels.value_or_empty(label_name::SERVICE_NAME)
 }
 
@@ -349,7 +349,7 @@ mod tests {
     fn process(start: i64, end: i64, interval: i64, duration: i64) -> PushSummariesOfProcess {
         let summaries = (start..end)
             .step_by(interval as usize)
-            .map(|at| ConsecutivePushesSummary::from_push(at * 1000, duration * 1_000_000_000));
+            .map(|at| ConsecutivePushesSummary::from_single_profile(at * 1000, duration * 1_000_000_000));
         let summaries: Vec<ConsecutivePushesSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
         PushSummariesOfProcess {
@@ -375,7 +375,7 @@ mod tests {
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
     fn rates(processes: &[PushSummariesOfProcess], ends: &[i64], window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
         let readings = read_coverage(processes);
-        let processes = readings.processes();
+        let processes = readings.push_histories();
         let windows = RateWindows::new(processes, ends, window * 1000, now * 1000);
         let all: Vec<usize> = (0..processes.len()).collect();
         let cohorts: Vec<TimeBucketWeights> = all
@@ -436,7 +436,7 @@ mod tests {
     #[test]
     fn a_profile_without_a_duration_counts_at_its_own_time() {
         let mut mixed = process(0, 120, 60, 60);
-        mixed.summaries[1] = ConsecutivePushesSummary::from_push(60_000, 0);
+        mixed.summaries[1] = ConsecutivePushesSummary::from_single_profile(60_000, 0);
         let mixed = [mixed];
         assert_eq!([59, 60, 70].map(|end| rate(&mixed, end, 10, LATER)), [Some(1.0), Some(7.0), None]);
     }

@@ -15,14 +15,14 @@ use crate::reading::{AggregatedProfileValues, ConsecutivePushes};
 
 /// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per
 /// cell.
-pub const PROCESS_COST_TIME_STEP_MS: i64 = 10 * MINUTE_MS;
+pub const USAGE_INTERVAL_MS: i64 = 10 * MINUTE_MS;
 /// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
 /// just-in-time compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
-/// Identifies a ten-minute interval. It is the interval's start in Unix milliseconds, divided by [`PROCESS_COST_TIME_STEP_MS`].
+/// Identifies a ten-minute interval. It is the interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
 pub type IntervalIndex = i64;
 
 /// A time range in Unix milliseconds. The end is exclusive.
@@ -95,7 +95,7 @@ impl ProfileSelection {
 /// A callback that returns the merged stacks of the selected profiles.
 pub type ReadCallTreeFn<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
-/// The total cost of one process in one ten-minute interval ([`PROCESS_COST_TIME_STEP_MS`]).
+/// The total cost of one process in one ten-minute interval ([`USAGE_INTERVAL_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ProcessUsagePoint {
     /// The time that the profiles in this interval represent.
@@ -109,7 +109,7 @@ pub struct ProcessUsagePoint {
 
 impl ProcessUsagePoint {
     pub(super) fn cell(&self) -> IntervalIndex {
-        self.span.from_ms.div_euclid(PROCESS_COST_TIME_STEP_MS)
+        self.span.from_ms.div_euclid(USAGE_INTERVAL_MS)
     }
 }
 
@@ -124,7 +124,7 @@ pub struct ProcessUsageHistory {
 
 impl ProcessUsageHistory {
     /// Returns the span from the start of the process's first profile to the end of its last.
-    pub fn span(&self) -> TimeSpan {
+    pub fn observed_time_range(&self) -> TimeSpan {
         let ends = self.points.first().zip(self.points.last());
         ends.map_or_else(TimeSpan::default, |(first, last)| TimeSpan::new(first.span.from_ms, last.span.until_ms))
     }
@@ -151,7 +151,7 @@ pub struct DeployedVersion {
 
 /// The processes of a service that a selector matches, each with its total cost over time for one profile type.
 #[derive(Clone, Debug)]
-pub struct ServiceProcesses {
+pub struct ServiceUsageHistory {
     /// Selects exactly these processes.
     pub selector: Selector,
     /// The name of the label that holds each process's version. Empty if no process has such a label.
@@ -160,24 +160,28 @@ pub struct ServiceProcesses {
     pub processes: Vec<ProcessUsageHistory>,
 }
 
-impl ServiceProcesses {
+impl ServiceUsageHistory {
     /// Creates the set of processes, leaving out those without profiles. The first of `version_label_names` that any process has becomes the
     /// label that identifies versions.
     pub fn new(selector: Selector, mut processes: Vec<ProcessUsageHistory>, version_label_names: &[String]) -> Self {
         processes.retain(|process| !process.points.is_empty());
         let is_used = |name: &&String| processes.iter().any(|process| process.labels.get(name).is_some());
-        Self { selector, version_label: version_label_names.iter().find(is_used).cloned().unwrap_or_default(), processes }
+        Self {
+            selector,
+            version_label: version_label_names.iter().find(is_used).cloned().unwrap_or_default(),
+            processes,
+        }
     }
 
     /// Like [`new`](Self::new), but takes the processes from `profile_values`, which must summarise pushes in intervals of
-    /// [`PROCESS_COST_TIME_STEP_MS`]. `is_gauge` is true for snapshot values such as memory in use.
+    /// [`USAGE_INTERVAL_MS`]. `is_gauge` is true for snapshot values such as memory in use.
     pub fn from_profile_values(
         selector: Selector,
         profile_values: &AggregatedProfileValues,
         is_gauge: bool,
         version_label_names: &[String],
     ) -> Self {
-        let processes = profile_values.processes().iter().map(|process| ProcessUsageHistory {
+        let processes = profile_values.push_histories().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
             points: to_points(&process.periods, is_gauge),
         });
@@ -186,7 +190,7 @@ impl ServiceProcesses {
 
     /// Returns the span from the start of the first profile to the end of the last, or `None` if there are no profiles.
     pub fn span(&self) -> Option<TimeSpan> {
-        self.processes.iter().map(ProcessUsageHistory::span).reduce(TimeSpan::join)
+        self.processes.iter().map(ProcessUsageHistory::observed_time_range).reduce(TimeSpan::join)
     }
 
     /// Returns the value of the process's version label, or an empty string if it has no such label.
@@ -213,7 +217,7 @@ impl ServiceProcesses {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
         let names = Vec::from_iter(
-            WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE)
+            WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY)
                 .filter(|name| differing.contains(name)),
         );
         for process in &self.processes {
@@ -270,7 +274,7 @@ impl ServiceProcesses {
 
     /// Returns the number of pushes within a span. Pushes are counted per ten-minute interval, and an interval counts if its first push is
     /// in the span.
-    pub fn count_pushes(&self, span: TimeSpan) -> u64 {
+    pub fn count_profiles_in(&self, span: TimeSpan) -> u64 {
         self.points().filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
@@ -296,11 +300,14 @@ impl ServiceProcesses {
     /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.
     /// Returns the earliest of those start times.
     pub(super) fn find_replacement(&self, span: TimeSpan) -> Option<i64> {
-        let running =
-            || self.processes.iter().map(ProcessUsageHistory::span).filter(|uptime| uptime.contains(span.until_ms));
-        let starts = || {
-            running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - PROCESS_COST_TIME_STEP_MS)
+        let running = || {
+            self.processes
+                .iter()
+                .map(ProcessUsageHistory::observed_time_range)
+                .filter(|uptime| uptime.contains(span.until_ms))
         };
+        let starts =
+            || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - USAGE_INTERVAL_MS);
         starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 
@@ -348,7 +355,7 @@ impl ServiceProcesses {
 /// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
 /// deployed, and is empty without such labels.
 pub fn environment_name_from_labels(labels: &Labels) -> String {
-    WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_SCOPE)
+    WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY)
         .filter_map(|name| labels.get(name))
         .collect::<Vec<_>>()
         .join("/")
@@ -376,18 +383,15 @@ fn to_points(periods: &[ConsecutivePushes], are_states: bool) -> Vec<ProcessUsag
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
         let held_ms: i64 = periods.iter().map(ConsecutivePushes::represented_duration_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
-        // If the profiles have no duration, treat them as covering one whole interval of `PROCESS_COST_TIME_STEP_MS`, so that they still have a
+        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a
         // rate.
-        let (held_ms, until_ms) = if held_ms > 0 {
-            (held_ms, until_ms)
-        } else {
-            (PROCESS_COST_TIME_STEP_MS, from_ms + PROCESS_COST_TIME_STEP_MS)
-        };
+        let (held_ms, until_ms) =
+            if held_ms > 0 { (held_ms, until_ms) } else { (USAGE_INTERVAL_MS, from_ms + USAGE_INTERVAL_MS) };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
-        let weighted: f64 = periods.iter().map(|period| period.extrapolated_sum()).sum();
+        let weighted: f64 = periods.iter().map(|period| period.sum_extrapolated_over_gaps()).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
         ProcessUsagePoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };
-    let cell = |period: &ConsecutivePushes| period.first_ms.div_euclid(PROCESS_COST_TIME_STEP_MS);
+    let cell = |period: &ConsecutivePushes| period.first_ms.div_euclid(USAGE_INTERVAL_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::fleet::IntervalIndex;
 use super::fleet::{
-    PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceProcesses, TimeSpan,
+    ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS,
     count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
@@ -49,7 +49,7 @@ const LEVEL_PART: f64 = 0.05;
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`PROCESS_COST_TIME_STEP_MS`]. Snapshots
+/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`USAGE_INTERVAL_MS`]. Snapshots
 /// are taken at the start, middle and end of a period between restarts.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
@@ -215,7 +215,7 @@ impl From<InsufficientHistoryError> for LeakDetectionSensitivity {
 pub struct LeakCheckPlan {
     subject: MeasuredResource,
     /// The processes that are examined.
-    fleet: ServiceProcesses,
+    fleet: ServiceUsageHistory,
     /// The average memory or goroutine usage of all processes, including those that are not examined.
     usage: FleetResourceUsage,
     /// The time span that is checked for leaks, which is the last day of the service's profiles.
@@ -233,7 +233,7 @@ pub struct LeakCheckPlan {
 
 impl LeakCheckPlan {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
-    pub fn new(service: &ServiceProcesses, resource: MeasuredResource) -> Result<Self, InsufficientHistoryError> {
+    pub fn new(service: &ServiceUsageHistory, resource: MeasuredResource) -> Result<Self, InsufficientHistoryError> {
         let window = service.span().ok_or(InsufficientHistoryError::ShortUptimes)?.truncate_to_last_ms(LEAK_WINDOW_MS);
         if window.length_ms() < STEEP_MIN_MS {
             return Err(InsufficientHistoryError::TooEarly { ready_at_ms: window.from_ms + STEEP_MIN_MS });
@@ -245,9 +245,9 @@ impl LeakCheckPlan {
             .iter_mut()
             .for_each(|process| process.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
-        fleet.processes.sort_by_key(ProcessUsageHistory::span);
+        fleet.processes.sort_by_key(ProcessUsageHistory::observed_time_range);
         let usage = fleet.average_resource_usage_in(window);
-        fleet.processes.retain(|process| process.span().length_ms() >= UPTIME_MIN_MS);
+        fleet.processes.retain(|process| process.observed_time_range().length_ms() >= UPTIME_MIN_MS);
         // The examined processes are spread evenly over the day, and include the newest.
         let all = fleet.processes.len();
         let count = fleet.processes.len().min(PROCESSES_MAX);
@@ -266,7 +266,7 @@ impl LeakCheckPlan {
 
     /// Returns which leaks can be detected with the planned profiles.
     pub fn detectable_leaks(&self) -> LeakDetectionSensitivity {
-        let covered_ms = count_covered_ms(self.fleet.processes.iter().map(ProcessUsageHistory::span));
+        let covered_ms = count_covered_ms(self.fleet.processes.iter().map(ProcessUsageHistory::observed_time_range));
         if covered_ms >= RISING_MIN_MS { LeakDetectionSensitivity::All } else { LeakDetectionSensitivity::Steep }
     }
 
@@ -289,8 +289,8 @@ impl LeakCheckPlan {
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
             let span = TimeSpan::new(
-                cells[0].cell() * PROCESS_COST_TIME_STEP_MS,
-                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * PROCESS_COST_TIME_STEP_MS,
+                cells[0].cell() * USAGE_INTERVAL_MS,
+                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * USAGE_INTERVAL_MS,
             );
             (
                 ProfileSelection { span, ..self.processes[uptime.process].clone() },
@@ -301,7 +301,7 @@ impl LeakCheckPlan {
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
     /// `snapshots_per_uptime` has one entry for each entry of the plan's `probes`.
-    pub fn choose_leak_suspects(&self, snapshots_per_uptime: &[LeakCandidateSnapshots]) -> Vec<String> {
+    pub fn suspect_function_names(&self, snapshots_per_uptime: &[LeakCandidateSnapshots]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for LeakCandidateSnapshots { start: early, middle, end: late } in snapshots_per_uptime {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
@@ -378,7 +378,10 @@ impl LeakCheckPlan {
             return LeakVerdict::Unclear;
         };
 
-        let peers = || (0..processes.len()).filter(|at| processes[*at].span().contains(last.span.until_ms - HOUR_MS));
+        let peers = || {
+            (0..processes.len())
+                .filter(|at| processes[*at].observed_time_range().contains(last.span.until_ms - HOUR_MS))
+        };
         let leaking = peers().filter(|at| rising.iter().any(|uptime| uptime.process == *at)).count();
         let version = |uptime: &Uptime| self.fleet.version_of(&processes[uptime.process]);
         let first = rising[0];

@@ -10,7 +10,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{
-    PROCESS_COST_TIME_STEP_MS, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceProcesses, TimeSpan,
+    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS,
     WARM_UP_MS, join_spans, name_of,
 };
 use crate::judge::call_paths::{CallPaths, CostColumn};
@@ -59,23 +59,20 @@ pub struct CpuOutlierProcess {
 /// Finds the processes that use clearly more CPU than others with the same version and environment. For each, it returns the most recent
 /// period in which that happened.
 pub fn find_cpu_outlier_processes(
-    processes: &ServiceProcesses,
+    processes: &ServiceUsageHistory,
     read_stacks: ReadCallTreeFn<'_>,
 ) -> Vec<CpuOutlierProcess> {
-    let split = |(_, own): (String, ServiceProcesses)| {
+    let split = |(_, own): (String, ServiceUsageHistory)| {
         own.versions().into_iter().map(move |version| own.filter_by_version(&version.name))
     };
-    let groups: Vec<ServiceProcesses> = processes.split_by_environment().into_iter().flat_map(split).collect();
+    let groups: Vec<ServiceUsageHistory> = processes.split_by_environment().into_iter().flat_map(split).collect();
     let mut outliers: Vec<CpuOutlierProcess> = Vec::new();
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
-            Reverse((
-                span.until_ms / PROCESS_COST_TIME_STEP_MS,
-                process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64,
-            ))
+            Reverse((span.until_ms / USAGE_INTERVAL_MS, process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64))
         });
         for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
             let name = name_of(process, &group.distinguishing_label_names());
@@ -104,10 +101,13 @@ pub fn find_cpu_outlier_processes(
 
 /// Returns the processes of `group` whose CPU use was at least `factor` times the group's median for an hour or more. Each comes with the
 /// most recent such period.
-fn find_episodes(group: &ServiceProcesses, factor: f64) -> Vec<(&ServiceProcesses, &ProcessUsageHistory, TimeSpan)> {
+fn find_episodes(
+    group: &ServiceUsageHistory,
+    factor: f64,
+) -> Vec<(&ServiceUsageHistory, &ProcessUsageHistory, TimeSpan)> {
     let mut cells: BTreeMap<i64, Vec<(f64, usize, TimeSpan)>> = BTreeMap::new();
     for (at, process) in group.processes.iter().enumerate() {
-        let warm_ms = process.span().from_ms + WARM_UP_MS;
+        let warm_ms = process.observed_time_range().from_ms + WARM_UP_MS;
         for point in process.points.iter().filter(|point| point.span.from_ms >= warm_ms) {
             cells.entry(point.cell()).or_default().push((point.value, at, point.span));
         }
@@ -121,13 +121,13 @@ fn find_episodes(group: &ServiceProcesses, factor: f64) -> Vec<(&ServiceProcesse
         let least = (factor * median).max(EXTRA_MIN);
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
-    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - PROCESS_COST_TIME_STEP_MS / 10;
-    let newest = |spans| join_spans(spans, PROCESS_COST_TIME_STEP_MS / 2).into_iter().rfind(is_long);
+    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_INTERVAL_MS / 10;
+    let newest = |spans| join_spans(spans, USAGE_INTERVAL_MS / 2).into_iter().rfind(is_long);
     high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
 
 fn try_process(
-    group: &ServiceProcesses,
+    group: &ServiceUsageHistory,
     process: &ProcessUsageHistory,
     span: TimeSpan,
     stacks: ReadCallTreeFn<'_>,
@@ -142,8 +142,8 @@ fn try_process(
     let name = labels.iter().max_by_key(|name| others(name).len())?;
     let matcher = Matcher::new(name, MatchOp::NotEqual, process.labels.value_or_empty(name)).ok()?;
     let selector = group.selector.clone().and(Selector::from_matchers(vec![matcher]));
-    let peers = ServiceProcesses::new(selector, others(name).into_iter().cloned().collect(), &[]);
-    let own = ServiceProcesses::new(group.select(process, &labels), vec![process.clone()], &[]);
+    let peers = ServiceUsageHistory::new(selector, others(name).into_iter().cloned().collect(), &[]);
+    let own = ServiceUsageHistory::new(group.select(process, &labels), vec![process.clone()], &[]);
     let sides = [peers.select_profiles_in(hour), own.select_profiles_in(hour)];
     let usage = [peers.average_resource_usage_in(hour), own.average_resource_usage_in(hour)];
     let trees = sides.each_ref().map(stacks);
@@ -170,7 +170,7 @@ fn try_process(
     };
     // First test the hour as a whole, which needs no further query. Only if that shows enough extra CPU use, read the hour in shorter
     // periods for the full test.
-    judge(&[]).filter(|judged| judged.growth.additional_cost() >= EXTRA_MIN)?;
+    judge(&[]).filter(|judged| judged.growth.excess_over_expected() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIOD_COUNT as i64;
     let read_period =
         |at: usize| call_paths.map_tree(&stacks(&own.select_profiles_in(TimeSpan::new(edge(at), edge(at + 1)))));
@@ -185,6 +185,6 @@ fn try_process(
         span,
         timeline: group.select_profiles_in(TimeSpan::new(span.from_ms - HOUR_MS, span.until_ms)),
         sides,
-        rates: [usage[1].per_process - judged.growth.additional_cost(), usage[1].per_process],
+        rates: [usage[1].per_process - judged.growth.excess_over_expected(), usage[1].per_process],
     })
 }

@@ -116,7 +116,7 @@ impl Regression {
 
     /// Returns the size of the regression, and a sentence that describes it. `service_cost_per_second` is the cost of the whole service.
     /// Both costs are in the profile type's unit per second.
-    pub fn growth_and_summary(&self, resource: MeasuredResource, service_cost_per_second: f64) -> RegressionImpact {
+    pub fn estimate_impact(&self, resource: MeasuredResource, service_cost_per_second: f64) -> RegressionImpact {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_still_present());
         let part = courses().map(|course| course.affected).sum::<f64>() / service_cost_per_second;
         // A canary serves only a small part of the traffic, so scale its extra cost up to what a full rollout would cost.
@@ -124,7 +124,7 @@ impl Regression {
             self.is_still_present() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
-        let amount = format!("{} for all pods", format_rate(resource, growth.additional_cost()));
+        let amount = format!("{} for all pods", format_rate(resource, growth.excess_over_expected()));
         let detail = match self.onset.measured_function.is_empty() {
             true => growth.describe(resource, &amount),
             false => describe_indirect_growth(&amount),
@@ -187,7 +187,7 @@ impl Regression {
         let mut seen_ms = None;
         let mut clear_ms = 0;
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
-            let matters = growth.additional_cost()
+            let matters = growth.excess_over_expected()
                 >= SHOWN_FRACTION_MIN * SHOWN_FRACTION_MIN * timeline.subject.share_min() * slice.column.total();
             if matters
                 && growth.rise()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_model::Labels;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 
-use super::fleet::{PROCESS_COST_TIME_STEP_MS, ServiceProcesses, TimeSpan};
+use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS};
 use super::timeline::{Slice, span_of};
 use crate::judge::contrast::{DEGREES_OF_FREEDOM_MIN, STANDARD_ERRORS_MIN};
 use crate::judge::growth::CostGrowth;
@@ -22,12 +22,12 @@ pub struct RequestRateSeries {
     /// different value for one of these labels.
     pub labels: Labels,
     /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by
-    /// [`PROCESS_COST_TIME_STEP_MS`].
+    /// [`USAGE_INTERVAL_MS`].
     pub cells: BTreeMap<i64, f64>,
 }
 
 /// The cost per second and the requests per second of one environment, for each ten-minute interval. The key is the interval's start
-/// divided by [`PROCESS_COST_TIME_STEP_MS`].
+/// divided by [`USAGE_INTERVAL_MS`].
 #[derive(Debug, Default)]
 pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 
@@ -36,19 +36,23 @@ impl Requests {
     ///
     /// A series of request rates may count the requests of several environments together. It is used only if this environment accounts for
     /// more than 90 % of what those environments use. The result is empty if no series qualifies.
-    pub(super) fn new(all: &[RequestRateSeries], environment: &ServiceProcesses, service: &ServiceProcesses) -> Self {
-        let cost = |fleet: &ServiceProcesses, series: &RequestRateSeries| -> f64 {
+    pub(super) fn new(
+        all: &[RequestRateSeries],
+        environment: &ServiceUsageHistory,
+        service: &ServiceUsageHistory,
+    ) -> Self {
+        let cost = |fleet: &ServiceUsageHistory, series: &RequestRateSeries| -> f64 {
             // Compare labels by meaning, because Prometheus uses `namespace` where OpenTelemetry uses
             // `k8s.namespace.name`.
             let differs = |place: &WellKnownLabelKind, own| {
                 place.find_label_value(&series.labels).zip(place.find_label_value(own)).is_some_and(|(a, b)| a != b)
             };
-            let agrees = |own| !WellKnownLabelKind::DEPLOYMENT_SCOPE.iter().any(|place| differs(place, own));
+            let agrees = |own| !WellKnownLabelKind::DEPLOYMENT_IDENTITY.iter().any(|place| differs(place, own));
             fleet
                 .processes
                 .iter()
                 .filter(|process| agrees(&process.labels))
-                .map(|process| process.amount_in(process.span()))
+                .map(|process| process.amount_in(process.observed_time_range()))
                 .sum()
         };
         let own = all.iter().filter(|series| cost(environment, series) > (1.0 - GROWTH_MIN) * cost(service, series));
@@ -57,10 +61,7 @@ impl Requests {
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
             let used = || {
                 environment
-                    .average_resource_usage_in(TimeSpan::new(
-                        cell * PROCESS_COST_TIME_STEP_MS,
-                        (cell + 1) * PROCESS_COST_TIME_STEP_MS,
-                    ))
+                    .average_resource_usage_in(TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS))
                     .fleet_total()
             };
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
@@ -74,8 +75,8 @@ impl Requests {
 
     /// Returns the mean cost per second and the mean requests per second, over the ten-minute intervals that are mostly within `span`.
     fn mean_in(&self, span: TimeSpan) -> Option<(f64, f64)> {
-        let [first, end] = [span.from_ms, span.until_ms]
-            .map(|at_ms| (at_ms + PROCESS_COST_TIME_STEP_MS / 2).div_euclid(PROCESS_COST_TIME_STEP_MS));
+        let [first, end] =
+            [span.from_ms, span.until_ms].map(|at_ms| (at_ms + USAGE_INTERVAL_MS / 2).div_euclid(USAGE_INTERVAL_MS));
         let count = self.0.range(first..end).count() as f64;
         self.0
             .range(first..end)

@@ -8,7 +8,7 @@ use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
 use super::fleet::{
-    PAUSE_MS, PROCESS_COST_TIME_STEP_MS, ProfileSelection, ReadCallTreeFn, ServiceProcesses, TimeSpan, WARM_UP_MS,
+    PAUSE_MS, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS,
 };
 use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 use super::requests::{RequestRateSeries, Requests};
@@ -22,7 +22,7 @@ use crate::judge::subject::MeasuredResource;
 pub const REGRESSION_LOOKBACK_MS: i64 = DAY_MS;
 /// How long a release must run, counted from its first profile, before it can pass the regression check. That is the warm-up time plus the
 /// time that is compared.
-pub const RELEASE_SOAK_MIN_MS: i64 = WARM_UP_MS + SIDE_MS;
+pub const RELEASE_OBSERVATION_MIN_MS: i64 = WARM_UP_MS + SIDE_MS;
 /// Only this many of the costliest environments are searched.
 const ENVIRONMENTS_MAX: usize = 32;
 /// The baseline of a comparison should have at least this many samples. If it has fewer, it is extended into the past, up to a length of
@@ -90,7 +90,7 @@ pub struct RegressionSearch {
 impl RegressionSearch {
     /// Searches all environments of the service, and stores the results in `regressions` and `rollouts`. It handles one environment at a
     /// time, so that only that environment's stacks are in memory.
-    pub fn search_all_environments(&mut self, service: &ServiceProcesses, read_call_tree: ReadCallTreeFn<'_>) {
+    pub fn scan_service(&mut self, service: &ServiceUsageHistory, read_call_tree: ReadCallTreeFn<'_>) {
         for (name, fleet) in service.split_by_environment().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
@@ -155,7 +155,7 @@ impl<'a> Scan<'a> {
         let since_ms = stages[stage].span().from_ms;
         let last = after.last().map_or(stage, |slice| slice.stage);
         let is_running = stages[last].span().until_ms + PAUSE_MS > now_ms;
-        let is_young = is_running && now_ms < since_ms + RELEASE_SOAK_MIN_MS;
+        let is_young = is_running && now_ms < since_ms + RELEASE_OBSERVATION_MIN_MS;
         match span_of(after).length_ms() * 2 < SIDE_MS {
             is_short if is_young && (is_short || self.search.may_wait) => Some(NoVerdictReason::TooYoung),
             true if after.is_empty() && is_running => Some(NoVerdictReason::TooFewSamples),
@@ -181,7 +181,7 @@ impl<'a> Scan<'a> {
         // process count, so that a few leftover pods do not qualify.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
-        let is_beside = old.span().until_ms + PROCESS_COST_TIME_STEP_MS / 2 >= span.until_ms
+        let is_beside = old.span().until_ms + USAGE_INTERVAL_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(TimeSpan::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let sides = [&before[..], &after];
@@ -262,7 +262,7 @@ impl<'a> Scan<'a> {
             .cuts_ms
             .iter()
             .copied()
-            .filter(|cut| *cut < until_ms - PROCESS_COST_TIME_STEP_MS / 2)
+            .filter(|cut| *cut < until_ms - USAGE_INTERVAL_MS / 2)
             .max()
             .unwrap_or(i64::MIN);
         let mut slices = Vec::new();
@@ -346,7 +346,7 @@ impl<'a> Scan<'a> {
             // Estimate when the change began within a time slice. For example, if a slice shows a third of the full growth, the change
             // began a third of the slice's length before its end.
             let share = |slices: &[&Slice]| {
-                contrast.measure(&judged.measured, &add_up(slices)).additional_cost() / add_up(slices).total()
+                contrast.measure(&judged.measured, &add_up(slices)).excess_over_expected() / add_up(slices).total()
             };
             let changed_ms = |slice: &Slice| {
                 ((share(&[slice]) / share(&after[1..])).clamp(0.0, 1.0) * slice.span.length_ms() as f64) as i64

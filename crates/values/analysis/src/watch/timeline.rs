@@ -5,9 +5,7 @@ use std::cell::LazyCell;
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{
-    PROCESS_COST_TIME_STEP_MS, ProfileSelection, ReadCallTreeFn, ServiceProcesses, TimeSpan, WARM_UP_MS,
-};
+use super::fleet::{ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::growth::FleetResourceUsage;
@@ -34,7 +32,7 @@ const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 #[derive(Debug)]
 pub(super) struct Stage {
     pub(super) version: String,
-    pub(super) fleet: ServiceProcesses,
+    pub(super) fleet: ServiceUsageHistory,
     /// The spans in which the version had running processes. Ascending, and never empty. A periodic job has many.
     pub(super) runs: Vec<TimeSpan>,
     pub(super) warm_up_ms: i64,
@@ -42,7 +40,7 @@ pub(super) struct Stage {
 
 impl Stage {
     /// Divides the time in which the processes of `fleet` ran into stages, oldest first. A stage is a period in which one version ran.
-    fn list(fleet: &ServiceProcesses) -> Vec<Self> {
+    fn list(fleet: &ServiceUsageHistory) -> Vec<Self> {
         let versions = fleet.versions();
         let mut runs: Vec<(TimeSpan, &str)> =
             versions.iter().flat_map(|version| version.runs.iter().map(|run| (*run, &*version.name))).collect();
@@ -80,9 +78,10 @@ impl Stage {
     /// The first hour gets at least [`PERIOD_COUNT`] slices, because the regression test needs that many. This minimum does not apply to a
     /// version that was replaced less than half an hour after its warm-up. Such a version is tested together with the next one.
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<TimeSpan> {
-        let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
+        let push_ms =
+            (self.fleet.time_in(self.span()) / self.fleet.count_profiles_in(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
-        let head_ms = if warm_ms < SIDE_MS + PROCESS_COST_TIME_STEP_MS { warm_ms } else { SIDE_MS };
+        let head_ms = if warm_ms < SIDE_MS + USAGE_INTERVAL_MS { warm_ms } else { SIDE_MS };
         let least = if is_newest || head_ms * 2 >= SIDE_MS { PERIOD_COUNT as i64 } else { 1 };
         let parts = [(0, head_ms, least), (head_ms, warm_ms - head_ms, 1)].into_iter().filter(|part| part.1 > 0);
         let cut = |(from_ms, length_ms, least): (i64, i64, i64)| {
@@ -119,7 +118,7 @@ pub(super) struct Timeline<'a> {
     pub(super) subject: MeasuredResource,
     /// The name of the environment.
     pub(super) name: String,
-    pub(super) fleet: ServiceProcesses,
+    pub(super) fleet: ServiceUsageHistory,
     pub(super) stages: Vec<Stage>,
     /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
@@ -136,7 +135,7 @@ impl<'a> Timeline<'a> {
     pub(super) fn read(
         subject: MeasuredResource,
         name: String,
-        fleet: ServiceProcesses,
+        fleet: ServiceUsageHistory,
         stacks: ReadCallTreeFn<'a>,
     ) -> Option<Self> {
         let stages = Stage::list(&fleet);
@@ -243,7 +242,8 @@ impl<'a> Timeline<'a> {
             // Count the processes that started in this slice, because their warm-up adds noise. Leave out those that started when no other
             // process of the version was running. That is how each run of a periodic job starts, and all its runs warm up alike.
             let is_late = |at_ms: &i64| span.contains(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
-            starts += fleet.processes.iter().map(|process| process.span().from_ms).filter(is_late).count();
+            starts +=
+                fleet.processes.iter().map(|process| process.observed_time_range().from_ms).filter(is_late).count();
         }
         let warm_up_variance = starts as f64 * (WARM_UP_ERROR_MS / process_ms.max(1) as f64).powi(2);
         let read = Box::new(move || self.read_processes(slices));
@@ -264,7 +264,7 @@ impl<'a> Timeline<'a> {
         let span = span_of(own);
         let mut running: Vec<_> =
             fleet.processes.iter().filter(|process| process.time_in(span) * 3 >= span.length_ms()).collect();
-        running.sort_by_key(|process| process.span().from_ms);
+        running.sort_by_key(|process| process.observed_time_range().from_ms);
         running.truncate(if running.len() > 1 { PROCESSES_MAX } else { 0 });
         let labels = fleet.distinguishing_label_names();
         let read = |process| self.read_column(&ProfileSelection::new(fleet.select(process, &labels), span));

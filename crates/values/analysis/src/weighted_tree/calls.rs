@@ -13,7 +13,7 @@ use std::ops::AddAssign;
 
 use flamelake_model::tree::{ROOT_NODE, TRUNCATED_NODE_NAME};
 
-use super::WeightedTree;
+use super::WeightedCallTree;
 use crate::cost::SampleCost;
 use crate::reading::AggregatedProfileValue;
 use crate::report::CallerOrCalleeRow;
@@ -27,7 +27,7 @@ pub struct CallTreeLimits {
     pub rows: usize,
 }
 
-impl WeightedTree {
+impl WeightedCallTree {
     /// Lists a function and its callers in preorder, costliest first. The list is empty if the function has no cost.
     pub fn callers(
         &self,
@@ -86,7 +86,7 @@ impl Path {
     }
 }
 
-/// A stored sum with its weighted value, in the units of a [`WeightedTree`]. Both are integers, so the result does not
+/// A stored sum with its weighted value, in the units of a [`WeightedCallTree`]. Both are integers, so the result does not
 /// depend on the order of additions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ExactCost {
@@ -123,7 +123,7 @@ impl AddAssign for ExactCosts {
 /// The nodes of a tree, prepared for listing the calls of one function. Directly recursive frames are folded into the
 /// first frame of the recursion.
 struct Frames<'a> {
-    tree: &'a WeightedTree,
+    tree: &'a WeightedCallTree,
     names: Vec<&'a str>,
     parents: Vec<u32>,
     /// The self cost and total cost of each node. In a stack such as `f → g → f`, where `f` is the requested function, the cost must not
@@ -132,7 +132,7 @@ struct Frames<'a> {
 }
 
 impl<'a> Frames<'a> {
-    fn new(tree: &'a WeightedTree, function: Option<&str>) -> Self {
+    fn new(tree: &'a WeightedCallTree, function: Option<&str>) -> Self {
         let mut names = vec![""];
         let mut parents = vec![ROOT_NODE];
         let mut firsts = vec![ROOT_NODE];
@@ -249,7 +249,11 @@ struct Listed<'a> {
     rest: ExactCosts,
 }
 
-fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &AggregatedProfileValue) -> Vec<CallerOrCalleeRow> {
+fn in_preorder(
+    tree: &WeightedCallTree,
+    listed: &[Listed<'_>],
+    total: &AggregatedProfileValue,
+) -> Vec<CallerOrCalleeRow> {
     let to_amount =
         |cost: ExactCost| SampleCost { sum: cost.sum, value: tree.to_value(cost.units) }.with_share_of(total);
     let mut rows = Vec::new();

@@ -12,8 +12,8 @@ const RECURSIVE: &str = "main;a;f;x 1, main;b;f;x 2, main;b;f;y 4, main;b;f;g;f;
 const ALL: CallTreeLimits = CallTreeLimits { depth: usize::MAX, rows: usize::MAX };
 
 /// Builds a tree from parts, each with folded stacks that are separated by commas, and their weight.
-fn weighted(parts: &[(&str, f64)]) -> WeightedTree {
-    let mut all = WeightedTree::default();
+fn weighted(parts: &[(&str, f64)]) -> WeightedCallTree {
+    let mut all = WeightedCallTree::default();
     for (stacks, factor) in parts {
         let mut tree = Tree::new();
         for (path, value) in stacks.split(", ").filter_map(|line| line.rsplit_once(' ')) {
@@ -159,7 +159,7 @@ proptest! {
             (0..=call).for_each(|top| add(&mut up, stack[top..=call].iter().rev().cloned().collect(), call + 1 == stack.len()));
             (call..stack.len()).for_each(|end| add(&mut down, stack[call..=end].to_vec(), end + 1 == stack.len()));
         }
-        let mut all = WeightedTree::default();
+        let mut all = WeightedCallTree::default();
         all.add_tree_with_weight(tree, 1.0);
         prop_assert_eq!(by_path(&all.callers("f", ALL, &cores(1.0))), up);
         prop_assert_eq!(by_path(&all.callees(Some("f"), ALL, &cores(1.0))), down);

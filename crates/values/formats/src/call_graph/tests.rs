@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
-use crate::PushSeries;
+use crate::IncomingSeries;
 use crate::shown::{own_costs, render};
 use crate::tests::{limits, source};
 use crate::text_type::SuffixProfileType;
 
 /// Estimates the stacks of a call graph whose functions are named `f0`, `f1` and so on.
-fn estimate(own: &[i64], calls: &[(usize, usize, f64)]) -> Vec<PushSeries> {
+fn estimate(own: &[i64], calls: &[(usize, usize, f64)]) -> Vec<IncomingSeries> {
     let texts: Vec<String> = (0..own.len()).map(|at| format!("f{at}")).chain([String::new()]).collect();
     let functions: Vec<Function> = (0..own.len()).map(|name| Function { name, file: own.len(), line: 0 }).collect();
     let calls = calls.iter().map(|&(caller, callee, weight)| Call { caller, callee, weight }).collect();

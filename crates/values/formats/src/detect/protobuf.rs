@@ -57,7 +57,7 @@ fn fields(message: &[u8]) -> impl Iterator<Item = Option<(u32, Wire<'_>)>> {
 }
 
 fn field<'a>(rest: &mut ProtobufReader<'a>) -> Option<(u32, Wire<'a>)> {
-    match rest.tag().ok()? {
+    match rest.read_tag().ok()? {
         (number, WIRE_TYPE_LENGTH_DELIMITED) => Some((number, Wire::Bytes(rest.bytes().ok()?))),
         (number, wire @ (WIRE_TYPE_VARINT | WIRE_TYPE_FIXED32 | WIRE_TYPE_FIXED64)) => {
             rest.skip(number, wire).ok().map(|()| (number, Wire::Number))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_pprof::reader::{ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 use flamelake_testkit::wire;
 
-use crate::PushSeries;
+use crate::IncomingSeries;
 
 /// An encoded form part `labels`, as the Java SDK sends it. It gives the label `thread=main` to the events with the context id 7.
 pub(crate) const LABELS: &[u8] = &[
@@ -376,14 +376,14 @@ pub(crate) struct Summary {
 }
 
 /// Encodes a series as pprof and summarises that message.
-pub(crate) fn summary(series: &PushSeries) -> Summary {
+pub(crate) fn summary(series: &IncomingSeries) -> Summary {
     let message = series.profiles[0].content.clone().into_pprof();
     let mut out = Summary::default();
     let mut types = Vec::new();
     let mut sums = Vec::new();
     let mut reader = ProtobufReader::new(&message);
     while !reader.is_empty() {
-        match reader.tag().unwrap() {
+        match reader.read_tag().unwrap() {
             (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                 let kind = numbers(reader.bytes().unwrap(), &[1, 2]);
                 types.push((kind[0].first().copied().unwrap_or(0), kind[1].first().copied().unwrap_or(0)));
@@ -419,7 +419,7 @@ fn numbers(message: &[u8], fields: &[u32]) -> Vec<Vec<i64>> {
     let mut out = vec![Vec::new(); fields.len()];
     let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
-        let (field, wire) = reader.tag().unwrap();
+        let (field, wire) = reader.read_tag().unwrap();
         let at = fields.iter().position(|own| *own == field);
         match (at, wire) {
             (Some(at), WIRE_TYPE_VARINT) => out[at].push(reader.varint().unwrap() as i64),

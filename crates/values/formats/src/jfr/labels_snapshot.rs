@@ -63,7 +63,7 @@ impl LabelsSnapshot {
         let mut snapshot = Self::default();
         let mut reader = ProtobufReader::new(message);
         while !reader.is_empty() {
-            match reader.tag()? {
+            match reader.read_tag()? {
                 (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                     let (key, context) = entry(reader.bytes()?)?;
                     snapshot.contexts.insert(key, pairs(context)?);
@@ -87,7 +87,7 @@ fn entry(message: &[u8]) -> Result<(i64, &[u8]), ProtobufErrorMessage> {
     let mut value = &[][..];
     let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
-        match reader.tag()? {
+        match reader.read_tag()? {
             (1, WIRE_TYPE_VARINT) => key = reader.varint()? as i64,
             (2, WIRE_TYPE_LENGTH_DELIMITED) => value = reader.bytes()?,
             (field, wire) => reader.skip(field, wire)?,
@@ -101,12 +101,12 @@ fn pairs(message: &[u8]) -> Result<Vec<(i64, i64)>, ProtobufErrorMessage> {
     let mut pairs = Vec::new();
     let mut reader = ProtobufReader::new(message);
     while !reader.is_empty() {
-        match reader.tag()? {
+        match reader.read_tag()? {
             (1, WIRE_TYPE_LENGTH_DELIMITED) => {
                 let mut pair = (0, 0);
                 let mut entry = ProtobufReader::new(reader.bytes()?);
                 while !entry.is_empty() {
-                    match entry.tag()? {
+                    match entry.read_tag()? {
                         (1, WIRE_TYPE_VARINT) => pair.0 = entry.varint()? as i64,
                         (2, WIRE_TYPE_VARINT) => pair.1 = entry.varint()? as i64,
                         (field, wire) => entry.skip(field, wire)?,

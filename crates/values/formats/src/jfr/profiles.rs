@@ -15,7 +15,7 @@ use crate::jfr::pools::{Frame, Pools};
 use crate::jfr::settings::Settings;
 use crate::jfr::tally::{EventCategory, PresentCategories, Weights};
 use crate::jfr::threads::pool_name;
-use crate::{DecodeLimits, FormatError, IngestQueryParams, PushSeries};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
 
 /// Maximum capacity that is reserved in advance for the caches of method names and stack frames. The caches can still grow beyond it.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
@@ -35,7 +35,7 @@ pub(crate) struct Profiles<'a> {
     present: PresentCategories,
     writers: BTreeMap<Kind, Writer>,
     /// Empty profiles for the kinds that were recorded but had no events.
-    pub(crate) idle: Vec<PushSeries>,
+    pub(crate) idle: Vec<IncomingSeries>,
 }
 
 #[derive(Debug)]
@@ -204,13 +204,17 @@ impl<'a> Profiles<'a> {
 
     /// Returns the profiles that were built from the chunks since the last call, with the given start time and duration. Later chunks go
     /// into new profiles.
-    pub(crate) fn take_series(&mut self, time_nanos: i64, duration_nanos: i64) -> Result<Vec<PushSeries>, FormatError> {
+    pub(crate) fn take_series(
+        &mut self,
+        time_nanos: i64,
+        duration_nanos: i64,
+    ) -> Result<Vec<IncomingSeries>, FormatError> {
         let source = self.source;
         let writers = std::mem::take(&mut self.writers);
         let event = self.settings.event();
         let more: &[(&str, &str)] = &[("jfr_event", event)];
         let more = if event.is_empty() { &[] } else { more };
-        let finish = |kind: Kind, tables: ProfileTablesBuilder, period| -> Result<PushSeries, FormatError> {
+        let finish = |kind: Kind, tables: ProfileTablesBuilder, period| -> Result<IncomingSeries, FormatError> {
             let naming = kind.naming(event);
             let owned = |(kind, unit): (&str, &str)| (kind.to_owned(), unit.to_owned());
             let tables = tables.finish(&ProfileHeader {

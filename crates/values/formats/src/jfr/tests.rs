@@ -2,7 +2,7 @@
 
 use super::fixture::{Chunk, DURATION_NS, LABELS, STACK, START_NS, Summary, Value, recording, summary};
 use super::*;
-use crate::PushSeries;
+use crate::IncomingSeries;
 use crate::tests::{frames, limits, source};
 
 const MS: i64 = 1_000_000;
@@ -12,7 +12,7 @@ fn series(
     labels: Option<&[u8]>,
     source: &IngestQueryParams,
     limits: DecodeLimits,
-) -> Result<Vec<PushSeries>, FormatError> {
+) -> Result<Vec<IncomingSeries>, FormatError> {
     super::series(recording, labels, source, limits).map(|decoded| decoded.series)
 }
 

@@ -12,7 +12,7 @@ use super::attributes::{self, Attributes, Label};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
 use super::wire::{CUMULATIVE, Dictionary, Export, Line, Location, Profile, Sample};
-use crate::{DecodedRequestBody, ProfileContent, PushSeries, UnvalidatedProfile};
+use crate::{DecodedRequestBody, IncomingSeries, ProfileContent, UnvalidatedProfile};
 
 const SERVICE: &str = "service.name";
 /// The key of the attribute that holds the allocation size. Go's heap profiles attach it to each sample, and collectors pass it on. As in
@@ -78,7 +78,7 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody,
                     let content = ProfileContent::Tables(Box::new(profile));
                     let profiles = vec![UnvalidatedProfile { content, id: String::new() }];
                     let series = if samples.is_empty() { &mut decoded.idle } else { &mut decoded.series };
-                    series.push(PushSeries { labels: labels(&kind.name, &more, service, is_cumulative), profiles });
+                    series.push(IncomingSeries { labels: labels(&kind.name, &more, service, is_cumulative), profiles });
                 }
             }
         }

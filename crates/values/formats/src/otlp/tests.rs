@@ -110,7 +110,7 @@ fn newest_raw(samples: Vec<Sample>) -> UndecodedExportRequest {
 
 /// Formats each series as `labels | type | stack value labels, …`.
 fn text(batch: &DecodedRequestBody) -> Vec<String> {
-    let series = |series: &crate::PushSeries| {
+    let series = |series: &crate::IncomingSeries| {
         let profile = pprof::Profile::decode(series.profiles[0].content.clone().into_pprof()).unwrap();
         ProfileDecoder::default().decode(&series.profiles[0].content.clone().into_pprof(), 0).unwrap();
         let string = |index: i64| profile.string_table[index as usize].as_str();

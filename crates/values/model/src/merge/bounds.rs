@@ -4,8 +4,8 @@
 //! because that depends on how the data is stored.
 
 use crate::StatusError;
-use crate::function_index::FUNCTION_OCCURRENCES_MAX;
-use crate::function_series::FUNCTION_POINTS_MAX;
+use crate::function_index::FUNCTION_SEARCH_MATCHES_MAX;
+use crate::function_series::FUNCTION_SERIES_POINTS_MAX;
 use crate::heatmap::{HEATMAP_DOTS_MAX, count_dots};
 use crate::query::PartialResult;
 use crate::time_series::{count_exemplars, count_points};
@@ -49,8 +49,8 @@ impl ResultSizeLimits {
             points: POINTS_MAX.min(fitting),
             exemplars: HEATMAP_DOTS_MAX.min(fitting),
             dots: HEATMAP_DOTS_MAX.min(fitting),
-            function_points: FUNCTION_POINTS_MAX,
-            function_occurrences: FUNCTION_OCCURRENCES_MAX,
+            function_points: FUNCTION_SERIES_POINTS_MAX,
+            function_occurrences: FUNCTION_SEARCH_MATCHES_MAX,
             tree_bytes: usize::try_from(memory_limit_bytes / 8).unwrap_or(usize::MAX),
         }
     }

@@ -16,8 +16,9 @@ use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuer
 use crate::function_sums::SelfAndTotalByFunction;
 use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
 use crate::query::{
-    AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionPoint, FunctionSeriesResult, FunctionTimeSeries,
-    PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery, UnmergedTimeSeriesPoint,
+    AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
+    FunctionTimeSeries, PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+    UnmergedTimeSeriesPoint,
 };
 use crate::selector::Selector;
 use crate::top_k::HeaviestNodesRequest;
@@ -141,7 +142,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
         PartialQuery::FunctionSeries(_) => {
-            let points = vec![FunctionPoint { timestamp, self_value: 0, total: value }];
+            let points = vec![FunctionSeriesPoint { timestamp, self_value: 0, total: value }];
             let totals = AllFunctionsTotalSeries {
                 group: group.clone(),
                 points: vec![TotalOfAllFunctionsAtTime { timestamp, value }],
@@ -166,7 +167,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
             PartialResult::Heatmap(vec![HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
-            let summaries = vec![ConsecutivePushesSummary::from_push(timestamp.0, value)];
+            let summaries = vec![ConsecutivePushesSummary::from_single_profile(timestamp.0, value)];
             let groups = vec![SampleSumsOfLabelGroup { group, sums: vec![(0, value)] }];
             let processes = vec![PushSummariesOfProcess { labels, summaries, groups }];
             PartialResult::Coverage(PushSummaries { processes, ..PushSummaries::new(asked.cell_ms) })
@@ -226,7 +227,7 @@ fn outcome(
     bounds.check_final_result_size(&result)?;
     let result = match &result {
         PartialResult::Tree(tree) => format!("{:?}", tree.folded_stacks()),
-        PartialResult::Functions(index) => format!("{:?} {}", index.functions(), index.more),
+        PartialResult::Functions(index) => format!("{:?} {}", index.occurrences_by_function(), index.more),
         other => format!("{other:?}"),
     };
     Ok(format!("{result} {stats:?}"))
@@ -349,11 +350,11 @@ fn only_few_small_parts_are_quick_to_merge() {
         stats: QueryStats::default(),
     };
     let mut merger = QueryResultMerger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
-    assert!(merger.is_cheap_to_add(&[names(0), names(256)]));
-    assert!(!merger.is_cheap_to_add(&[names(0), names(257)]));
-    assert!(!merger.is_cheap_to_add(&[1; 5].map(names)));
+    assert!(merger.can_merge_without_blocking(&[names(0), names(256)]));
+    assert!(!merger.can_merge_without_blocking(&[names(0), names(257)]));
+    assert!(!merger.can_merge_without_blocking(&[1; 5].map(names)));
     merger.add(names(257)).unwrap();
-    assert!(!merger.is_cheap_to_add(&[names(1)]));
+    assert!(!merger.can_merge_without_blocking(&[names(1)]));
 }
 
 #[test]
@@ -373,11 +374,11 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
         demand: HeaviestNodesRequest::default(),
     };
     let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
-    assert!(merger.is_cheap_to_add(&[apart(), apart()]));
+    assert!(merger.can_merge_without_blocking(&[apart(), apart()]));
     assert!(
-        !merger.is_cheap_to_add(&[apart(), merged()])
-            && !merger.is_cheap_to_add(&[apart(), answer(PartialResult::Tree(tree))])
+        !merger.can_merge_without_blocking(&[apart(), merged()])
+            && !merger.can_merge_without_blocking(&[apart(), answer(PartialResult::Tree(tree))])
     );
     merger.add(merged()).unwrap();
-    assert!(!merger.is_cheap_to_add(&[apart()]));
+    assert!(!merger.can_merge_without_blocking(&[apart()]));
 }

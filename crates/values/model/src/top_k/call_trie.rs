@@ -7,7 +7,7 @@ mod codec;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-pub use self::codec::TrieId;
+pub use self::codec::CallTrieHash;
 use self::columns::{NodeNames, Parents};
 use super::name_list::NameList;
 use super::node_set::NodeSet;
@@ -36,7 +36,7 @@ pub struct CallTrie {
     /// each sibling would cause a CPU cache miss.
     forks: Vec<Place>,
     names: Arc<NameList>,
-    id: OnceLock<TrieId>,
+    id: OnceLock<CallTrieHash>,
     recursive_calls: OnceLock<NodeSet>,
     /// Whether the call trie was received from another process.
     is_received: bool,
@@ -128,7 +128,7 @@ impl CallTrie {
     /// are then replaced with the ids in the new trie.
     ///
     /// The node ids of the source tree must be below `source_node_count`. The root must be 0, and parents must come before their children.
-    pub fn from_paths_to_nodes<'a, Value>(
+    pub fn from_tree_subset<'a, Value>(
         nodes_to_keep: &mut [(NodeId, Value)],
         source_node_count: usize,
         parent_and_name_id_of: impl Fn(NodeId) -> (NodeId, NameId),

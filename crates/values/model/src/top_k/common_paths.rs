@@ -4,7 +4,7 @@
 
 use foldhash::HashMap;
 
-use super::{CallTreeSet, PartialCallTree, SelfValue, TrieId};
+use super::{CallTreeSet, CallTrieHash, PartialCallTree, SelfValue};
 use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
@@ -19,14 +19,14 @@ const LISTED: u32 = u32::MAX - 1;
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
 
-/// The id of a call path in a [`CallPathUnion`]. It is also the id of the path's last node in [`CallPathUnion::paths`].
+/// The id of a call path in a [`CallPathInterner`]. It is also the id of the path's last node in [`CallPathInterner::as_tree`].
 pub type CallPathId = u32;
 
 /// The union of the call paths of all trees that were added so far, with one id per path. A path keeps its id when further paths are added.
 #[derive(Debug, Default)]
-pub struct CallPathUnion {
+pub struct CallPathInterner {
     paths: Tree,
-    tries: HashMap<TrieId, TrieNumbers>,
+    tries: HashMap<CallTrieHash, TrieNumbers>,
     /// The total number of nodes that the cached id mappings in `tries` cover.
     trie_nodes: usize,
 }
@@ -39,9 +39,9 @@ struct TrieNumbers {
     names: Vec<u32>,
 }
 
-impl CallPathUnion {
+impl CallPathInterner {
     /// Returns the paths as a tree. The values in that tree are meaningless.
-    pub fn paths(&self) -> &Tree {
+    pub fn as_tree(&self) -> &Tree {
         &self.paths
     }
 
@@ -51,7 +51,7 @@ impl CallPathUnion {
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
-    pub fn add_trees(&mut self, trees: &CallTreeSet) -> Vec<(CallPathId, SelfValue)> {
+    pub fn intern_trees(&mut self, trees: &CallTreeSet) -> Vec<(CallPathId, SelfValue)> {
         let numbers = self.paths.merge_and_map_node_ids(&trees.merged);
         let merged =
             numbers[1..].iter().zip(trees.merged.iter_with_name_ids()).map(|(number, (.., value))| (*number, value));

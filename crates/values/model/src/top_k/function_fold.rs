@@ -17,7 +17,7 @@ pub struct SelfAndTotal {
 /// Computes the self value and the total of each function from the self values of a call trie's nodes. The calculator can be reused for
 /// many lists of values, and holds the result of the last list. A computation visits only the nodes that have a value, and their ancestors.
 #[derive(Debug)]
-pub struct FunctionSumCalculator<'a> {
+pub struct SelfAndTotalCalculator<'a> {
     trie: &'a CallTrie,
     /// The self value and the total, by name id.
     sums: Vec<[i64; 2]>,
@@ -26,7 +26,7 @@ pub struct FunctionSumCalculator<'a> {
     found: Vec<u32>,
 }
 
-impl<'a> FunctionSumCalculator<'a> {
+impl<'a> SelfAndTotalCalculator<'a> {
     /// Prepares to compute sums per function for values on the nodes of this call trie.
     pub fn new(trie: &'a CallTrie) -> Self {
         let names = trie.name_count();
@@ -79,7 +79,7 @@ impl<'a> FunctionSumCalculator<'a> {
     }
 
     /// Lists the name ids of the functions that occurred in the last [computation](Self::compute_sums), in no particular order.
-    pub fn name_ids_in_last_computation(&self) -> &[NameId] {
+    pub fn visited_function_name_ids(&self) -> &[NameId] {
         &self.found
     }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{CallTreeOfHeaviestNodes, CallTreeSet, HeaviestNodesRequest, PartialCallTree, single_tree};
+use super::{CallTreeSet, HeaviestNodesRequest, PartialCallTree, PrunedCallTree, single_tree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -55,7 +55,7 @@ impl FlameGraphTopK {
     }
 
     /// The sum of all values, shown or not.
-    pub fn sum_of_all_values(&self) -> i64 {
+    pub fn root_total(&self) -> i64 {
         self.0.nodes()[0].totals[0]
     }
 
@@ -66,9 +66,8 @@ impl FlameGraphTopK {
 
     /// Lists the call paths that the flame graph displays, without values, for sending to other servers. Returns `None` if the list is too
     /// large to send.
-    pub fn call_paths_in_flame_graph(&self) -> Option<CallTreeOfHeaviestNodes> {
-        Some(CallTreeOfHeaviestNodes::from_tree_paths(&self.0.paths()))
-            .filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+    pub fn visible_nodes_if_sendable(&self) -> Option<PrunedCallTree> {
+        Some(PrunedCallTree::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
@@ -89,7 +88,7 @@ impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
 
     /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for `last_request`. `max_nodes` must not
     /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
-    pub fn find(
+    pub fn from_server_results(
         tree_set_per_profile: [CallTreeSet; PROFILE_COUNT],
         max_nodes: usize,
         last_request: &HeaviestNodesRequest,
@@ -230,7 +229,7 @@ impl<'a, const PROFILE_COUNT: usize> Search<'a, PROFILE_COUNT> {
     fn next_demand(&self, before: &HeaviestNodesRequest, local_lists: i64) -> TopKSearchOutcome<PROFILE_COUNT> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
-        let listed = CallTreeOfHeaviestNodes::from_merge(&self.merge, &self.taken, 0).into_list();
+        let listed = PrunedCallTree::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
             return TopKSearchOutcome::NeedsWholeTrees;
         }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CallTreeSet, CallTrie, CallTriesKnownToQuerier, ConditionsForSendingUnprunedTrees, PartialCallTree};
+use super::{CallTreeSet, CallTrie, CallTriesKnownToQuerier, FullTreeTransferOptions, PartialCallTree};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -29,9 +29,9 @@ pub struct HeaviestNodesRequest {
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<CallTreeOfHeaviestNodes>>,
+    pub listed: Option<Arc<PrunedCallTree>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<ConditionsForSendingUnprunedTrees>,
+    pub whole: Option<FullTreeTransferOptions>,
 }
 
 impl Default for HeaviestNodesRequest {
@@ -68,15 +68,15 @@ impl HeaviestNodesRequest {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CallTreeOfHeaviestNodes {
+pub struct PrunedCallTree {
     names: Vec<String>,
-    nodes: Vec<HeavyCallTreeNode>,
+    nodes: Vec<PrunedCallTreeNode>,
     bound: i64,
 }
 
-/// A node of a [`CallTreeOfHeaviestNodes`].
+/// A node of a [`PrunedCallTree`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HeavyCallTreeNode {
+pub struct PrunedCallTreeNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
     /// The index of the node's name. It is ignored for the root.
@@ -87,11 +87,15 @@ pub struct HeavyCallTreeNode {
     pub rest: i64,
 }
 
-impl CallTreeOfHeaviestNodes {
+impl PrunedCallTree {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_total_max` is the largest total that an omitted node may have.
-    pub fn new(names: Vec<String>, nodes: Vec<HeavyCallTreeNode>, omitted_total_max: i64) -> Result<Self, StatusError> {
-        let is_valid = |(at, node): (usize, &HeavyCallTreeNode)| {
+    pub fn new(
+        names: Vec<String>,
+        nodes: Vec<PrunedCallTreeNode>,
+        omitted_total_max: i64,
+    ) -> Result<Self, StatusError> {
+        let is_valid = |(at, node): (usize, &PrunedCallTreeNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
@@ -104,12 +108,12 @@ impl CallTreeOfHeaviestNodes {
     }
 
     /// The names that nodes refer to.
-    pub fn names(&self) -> &[String] {
+    pub fn function_names(&self) -> &[String] {
         &self.names
     }
 
     /// All nodes, the root first.
-    pub fn nodes(&self) -> &[HeavyCallTreeNode] {
+    pub fn nodes(&self) -> &[PrunedCallTreeNode] {
         &self.nodes
     }
 
@@ -135,7 +139,7 @@ impl CallTreeOfHeaviestNodes {
         let below = |at: u32, own: u32| {
             merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
         };
-        top.nodes.push(HeavyCallTreeNode { rest: merge.nodes[0].totals[0], ..HeavyCallTreeNode::default() });
+        top.nodes.push(PrunedCallTreeNode { rest: merge.nodes[0].totals[0], ..PrunedCallTreeNode::default() });
         let mut open: Vec<_> = below(0, 0).collect();
         while let Some((at, parent)) = open.pop() {
             let node = &merge.nodes[at as usize];
@@ -145,19 +149,19 @@ impl CallTreeOfHeaviestNodes {
             let value = node.values[0];
             open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
-            top.nodes.push(HeavyCallTreeNode { parent, name, value, rest: total - value });
+            top.nodes.push(PrunedCallTreeNode { parent, name, value, rest: total - value });
         }
         top
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
     fn whole(tree: &PartialCallTree) -> Self {
-        let root = HeavyCallTreeNode { rest: tree.value(tree.root()), ..HeavyCallTreeNode::default() };
+        let root = PrunedCallTreeNode { rest: tree.value(tree.root()), ..PrunedCallTreeNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
         for (_, parent, name, value) in tree.walk() {
             let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().name_text(name)));
-            top.nodes.push(HeavyCallTreeNode { parent, name, value, rest: 0 });
+            top.nodes.push(PrunedCallTreeNode { parent, name, value, rest: 0 });
         }
         top
     }
@@ -180,36 +184,36 @@ impl CallTreeOfHeaviestNodes {
     pub(super) fn from_tree_paths(tree: &Tree) -> Self {
         let node = |at: u32| {
             let (parent, name) = tree.parent_and_name(at);
-            HeavyCallTreeNode { parent, name, ..HeavyCallTreeNode::default() }
+            PrunedCallTreeNode { parent, name, ..PrunedCallTreeNode::default() }
         };
         let nodes: Vec<_> =
-            std::iter::once(HeavyCallTreeNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
+            std::iter::once(PrunedCallTreeNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
         let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
         Self { names: (0..name_count).map(|name| tree.name_text(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&HeavyCallTreeNode) -> [i64; 2], bound: i64) -> PartialCallTree {
+    fn with_values(&self, values: impl Fn(&PrunedCallTreeNode) -> [i64; 2], bound: i64) -> PartialCallTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
         let trie =
-            CallTrie::from_paths_to_nodes(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
+            CallTrie::from_tree_subset(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
         PartialCallTree::with_bound(trie, values, bound)
     }
 }
 
-impl From<&CallTreeOfHeaviestNodes> for PartialCallTree {
-    fn from(top: &CallTreeOfHeaviestNodes) -> Self {
+impl From<&PrunedCallTree> for PartialCallTree {
+    fn from(top: &PrunedCallTree) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
 
 /// A server's trees in the form in which they are sent to the querier: truncated to the heaviest nodes, or complete.
 #[derive(Clone, Debug)]
-pub enum PrunedTreeSet {
+pub enum CallTreeResponse {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(CallTreeOfHeaviestNodes),
+    Top(PrunedCallTree),
     /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries (a tree's
     /// paths without values) that the querier has cached, so that they need not be sent again.
     Trees(Vec<PartialCallTree>, Arc<CallTriesKnownToQuerier>),
@@ -221,7 +225,7 @@ pub enum PrunedTreeSet {
 impl CallTreeSet {
     /// Reduces the trees to the nodes that the querier requested, for sending. All trees in the set must be complete, as they are on
     /// ingesters and store-gateways.
-    pub fn prune_to_requested_nodes(self) -> PrunedTreeSet {
+    pub fn into_response(self) -> CallTreeResponse {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
         debug_assert!(trees[0].iter().all(|tree| tree.bound() == 0));
@@ -229,19 +233,19 @@ impl CallTreeSet {
         if let Some(whole) = &demand.whole
             && let Some(trees) = whole.choose(&trees[0], merge_bytes(), demand.requests_all_nodes())
         {
-            return PrunedTreeSet::Trees(trees, Arc::clone(&whole.known));
+            return CallTreeResponse::Trees(trees, Arc::clone(&whole.known));
         }
         if let Some(top) = take(&trees, &demand) {
-            return PrunedTreeSet::Top(top);
+            return CallTreeResponse::Top(top);
         }
         let mut whole = Tree::new();
         trees.into_iter().flatten().for_each(|tree| tree.merge_into(&mut whole));
-        PrunedTreeSet::Whole(whole)
+        CallTreeResponse::Whole(whole)
     }
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<CallTreeOfHeaviestNodes> {
+fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
     // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
     // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
@@ -256,9 +260,9 @@ fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Opt
     Some(top)
 }
 
-fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<CallTreeOfHeaviestNodes> {
+fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| CallTreeOfHeaviestNodes::whole(tree)),
+        [tree] => tree.is_ordered().then(|| PrunedCallTree::whole(tree)),
         _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
     }
 }
@@ -268,7 +272,7 @@ fn descend(
     trees: &[Vec<PartialCallTree>; 1],
     demand: &HeaviestNodesRequest,
     takes_all: bool,
-) -> Option<CallTreeOfHeaviestNodes> {
+) -> Option<PrunedCallTree> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -288,5 +292,5 @@ fn descend(
             return None;
         }
     }
-    Some(CallTreeOfHeaviestNodes::from_merge(&merge, &taken, bound))
+    Some(PrunedCallTree::from_merge(&merge, &taken, bound))
 }

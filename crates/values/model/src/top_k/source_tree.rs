@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::call_trie::{Place, Step};
 use super::node_set::NodeSet;
-use super::{CallTrie, FunctionSumCalculator};
+use super::{CallTrie, SelfAndTotalCalculator};
 use crate::function_series::FunctionSelector;
 use crate::function_sums::SelfAndTotalByFunction;
 use crate::tree::{NameId, NodeId, ParentId, SelfValue};
@@ -135,7 +135,7 @@ impl PartialCallTree {
         parent_and_name_id_of: impl Fn(NodeId) -> (ParentId, NameId),
         text_of_name_id: impl Fn(NameId) -> &'a str,
     ) -> Self {
-        let trie = CallTrie::from_paths_to_nodes(
+        let trie = CallTrie::from_tree_subset(
             &mut nodes_with_self_values,
             input_node_count,
             parent_and_name_id_of,
@@ -237,7 +237,7 @@ impl PartialCallTree {
     }
 
     /// The wrapping sum of all values.
-    pub fn sum(&self) -> i64 {
+    pub fn total_value(&self) -> i64 {
         self.total(self.root())
     }
 
@@ -258,7 +258,7 @@ impl PartialCallTree {
     }
 
     fn fold_functions(&self) -> SumsByName {
-        let mut fold = FunctionSumCalculator::new(&self.trie);
+        let mut fold = SelfAndTotalCalculator::new(&self.trie);
         fold.compute_sums(&Vec::from_iter(self.node_values()));
         let sums = (0..self.trie.name_count() as u32).map(|name| fold.self_and_total_of(name));
         sums.map(|sum| [sum.self_value, sum.total]).collect()

@@ -43,7 +43,7 @@ fn on_shared_trie(source: &Tree, is_sparse: bool) -> PartialCallTree {
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
     let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
-    let trie = CallTrie::from_paths_to_nodes(
+    let trie = CallTrie::from_tree_subset(
         &mut nodes,
         all.len() + 1,
         |node| all.parent_and_name(node),
@@ -78,7 +78,8 @@ fn on_sorted_names(source: &Tree) -> PartialCallTree {
 fn top_k_of(source: PartialCallTree, max_nodes: usize) -> Option<GlobalTopKTree<1>> {
     let mut tree_set = CallTreeSet::default();
     tree_set.add(source);
-    match GlobalTopKTree::find([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes)) {
+    match GlobalTopKTree::from_server_results([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes))
+    {
         TopKSearchOutcome::Exact(top_k) => Some(top_k),
         TopKSearchOutcome::NeedsWholeTrees => None,
         TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
@@ -98,7 +99,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
-            Some(ConditionsForSendingUnprunedTrees { bytes_max, ..Default::default() })
+            Some(FullTreeTransferOptions { bytes_max, ..Default::default() })
         } else {
             None
         };
@@ -118,22 +119,22 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
                 tree_set.merge_complete_trees();
                 all.append(tree_set, usize::MAX);
             }
-            Link::Remote | Link::Whole(_) => match tree_set.prune_to_requested_nodes() {
-                PrunedTreeSet::Top(top) => {
+            Link::Remote | Link::Whole(_) => match tree_set.into_response() {
+                CallTreeResponse::Top(top) => {
                     sent += top.nodes().len();
-                    let checked = CallTreeOfHeaviestNodes::new(
-                        top.names().to_vec(),
+                    let checked = PrunedCallTree::new(
+                        top.function_names().to_vec(),
                         top.nodes().to_vec(),
                         top.max_total_of_omitted_node(),
                     )
                     .unwrap();
                     all.add((&checked).into());
                 }
-                PrunedTreeSet::Trees(trees, _) => {
+                CallTreeResponse::Trees(trees, _) => {
                     sent += trees.iter().map(PartialCallTree::len).sum::<usize>();
                     trees.iter().for_each(|tree| all.add(receive(tree)));
                 }
-                PrunedTreeSet::Whole(whole) => all.add_merged_tree(whole),
+                CallTreeResponse::Whole(whole) => all.add_merged_tree(whole),
             },
             Link::OldRelease => sources.into_iter().for_each(|source| all.add_merged_tree(source)),
         }
@@ -150,7 +151,11 @@ fn settle<const SIDES: usize>(
 ) -> (Option<GlobalTopKTree<SIDES>>, usize) {
     let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
     for round in 0..8 {
-        match GlobalTopKTree::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
+        match GlobalTopKTree::from_server_results(
+            sides(round).map(|stacks| ask(&stacks, links, &demand).0),
+            max_nodes,
+            &demand,
+        ) {
             TopKSearchOutcome::Exact(top_k) => return (Some(top_k), round),
             TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
             TopKSearchOutcome::NeedsWholeTrees => return (None, round),
@@ -203,12 +208,12 @@ proptest! {
         let view = whole.view(Some(max_nodes));
         prop_assert_eq!(top_k.view().to_bytes(), view.to_bytes());
         prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&view));
-        prop_assert_eq!((top_k.node_count(), top_k.sum_of_all_values()), (whole.count_nodes_after_truncation(Some(max_nodes)), whole.total()));
+        prop_assert_eq!((top_k.node_count(), top_k.root_total()), (whole.count_nodes_after_truncation(Some(max_nodes)), whole.total()));
         let sent = settle(|_| [stacks.iter().map(|(path, value, _)| (path.clone(), *value, 0)).collect()], &[Link::Remote], max_nodes);
         prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
         // The list for an export has the same paths as that of a lazy merge over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
-        prop_assert_eq!((top_k.call_paths_in_flame_graph(), top_k.smallest_total_in_flame_graph()), (halves.call_paths_in_flame_graph(), halves.smallest_total_in_flame_graph()));
+        prop_assert_eq!((top_k.visible_nodes_if_sendable(), top_k.smallest_total_in_flame_graph()), (halves.visible_nodes_if_sendable(), halves.smallest_total_in_flame_graph()));
     }
 
     #[test]
@@ -241,16 +246,16 @@ proptest! {
 
     #[test]
     fn common_paths_give_each_tree_its_own_stacks(parts in prop::collection::vec((stacks(), links()), 1..4)) {
-        let mut common = CallPathUnion::default();
+        let mut common = CallPathInterner::default();
         // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
             let mut trees = ask(stacks, links, &HeaviestNodesRequest::default()).0;
             let mut found = Tree::new();
-            for (mut node, value) in common.add_trees(&trees) {
+            for (mut node, value) in common.intern_trees(&trees) {
                 let mut path = Vec::new();
                 while node != 0 {
-                    path.push(common.paths().name_of(node));
-                    node = common.paths().parent_and_name(node).0;
+                    path.push(common.as_tree().name_of(node));
+                    node = common.as_tree().parent_and_name(node).0;
                 }
                 found.add(path.into_iter().rev(), value);
             }
@@ -351,11 +356,11 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 
 #[test]
 fn a_malformed_local_top_k_is_refused() {
-    let node = |parent, name, value, rest| HeavyCallTreeNode { parent, name, value, rest };
-    let check = |child: HeavyCallTreeNode| {
-        CallTreeOfHeaviestNodes::new(vec!["a".to_owned()], vec![HeavyCallTreeNode::default(), child], 1).is_ok()
+    let node = |parent, name, value, rest| PrunedCallTreeNode { parent, name, value, rest };
+    let check = |child: PrunedCallTreeNode| {
+        PrunedCallTree::new(vec!["a".to_owned()], vec![PrunedCallTreeNode::default(), child], 1).is_ok()
     };
-    assert!(check(node(0, 0, 1, 1)) && CallTreeOfHeaviestNodes::new(Vec::new(), Vec::new(), 0).is_err());
+    assert!(check(node(0, 0, 1, 1)) && PrunedCallTree::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -394,7 +399,7 @@ fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
     let fill = |tree: &PartialCallTree, bytes_max: usize| {
         let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(10));
-        (0..3).for_each(|_| tree_set.add_within_memory_limit(tree.clone(), bytes_max));
+        (0..3).for_each(|_| tree_set.add_or_merge(tree.clone(), bytes_max));
         assert!(tree_set.bytes <= bytes_max && tree_set.total() == 15);
         (Vec::from_iter(tree_set.trees.iter().map(PartialCallTree::len)), tree_set.merged.total())
     };
@@ -426,7 +431,7 @@ fn a_small_part_of_a_large_trie_is_sent_whole() {
     let bound = |max_nodes: usize| {
         let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(max_nodes));
         tree_set.add(on_shared_trie(&source, true));
-        let PrunedTreeSet::Top(top) = tree_set.prune_to_requested_nodes() else { panic!("the values are positive") };
+        let CallTreeResponse::Top(top) = tree_set.into_response() else { panic!("the values are positive") };
         top.max_total_of_omitted_node()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
@@ -439,7 +444,7 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
         let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(1));
         tree_set.add((&source).into());
-        let PrunedTreeSet::Top(top) = tree_set.prune_to_requested_nodes() else { panic!("the values are positive") };
+        let CallTreeResponse::Top(top) = tree_set.into_response() else { panic!("the values are positive") };
         (top.nodes().len(), top.max_total_of_omitted_node())
     };
     assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));
@@ -463,10 +468,10 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let sparse = on_shared_trie(&source, true);
     let sizes =
         |tree: &PartialCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CallTriesKnownToQuerier| {
-            let whole = Some(ConditionsForSendingUnprunedTrees { bytes_max, known: Arc::new(known) });
+            let whole = Some(FullTreeTransferOptions { bytes_max, known: Arc::new(known) });
             let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
             (0..3).for_each(|_| tree_set.add(tree.clone()));
-            let PrunedTreeSet::Trees(trees, _) = tree_set.prune_to_requested_nodes() else { return None };
+            let CallTreeResponse::Trees(trees, _) = tree_set.into_response() else { return None };
             Some(Vec::from_iter(trees.iter().map(PartialCallTree::len)))
         };
     let unknown = CallTriesKnownToQuerier::default;

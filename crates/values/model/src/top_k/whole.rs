@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{CallTrie, PartialCallTree, TrieId};
+use super::{CallTrie, CallTrieHash, PartialCallTree};
 use crate::tree::Tree;
 
 /// A server sends its complete trees only if they have at most this many node values. Otherwise it sends only its heaviest nodes, which can
@@ -34,7 +34,7 @@ impl CallTrie {
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ConditionsForSendingUnprunedTrees {
+pub struct FullTreeTransferOptions {
     /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
     /// must keep them in memory during the query.
     pub bytes_max: usize,
@@ -46,7 +46,7 @@ pub struct ConditionsForSendingUnprunedTrees {
 ///
 /// On the querier, this set keeps the call tries in memory until the query ends. On the other servers, the set holds only their ids.
 #[derive(Default)]
-pub struct CallTriesKnownToQuerier(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
+pub struct CallTriesKnownToQuerier(BTreeMap<CallTrieHash, Option<Arc<CallTrie>>>);
 
 impl CallTriesKnownToQuerier {
     /// Creates the set on the querier, which holds the call tries themselves.
@@ -55,12 +55,12 @@ impl CallTriesKnownToQuerier {
     }
 
     /// Creates the set on a server that answers the query. That server receives only the ids of the call tries that the querier has.
-    pub fn from_ids_without_tries(ids: impl IntoIterator<Item = TrieId>) -> Self {
+    pub fn from_ids_without_tries(ids: impl IntoIterator<Item = CallTrieHash>) -> Self {
         Self(ids.into_iter().map(|id| (id, None)).collect())
     }
 
     /// Lists the ids in ascending order.
-    pub fn ids(&self) -> impl Iterator<Item = TrieId> {
+    pub fn ids(&self) -> impl Iterator<Item = CallTrieHash> {
         self.0.keys().copied()
     }
 
@@ -71,7 +71,7 @@ impl CallTriesKnownToQuerier {
     }
 
     /// Returns the call trie with this id. Always returns `None` for a set that was created from ids alone.
-    pub fn get(&self, id: TrieId) -> Option<&Arc<CallTrie>> {
+    pub fn get(&self, id: CallTrieHash) -> Option<&Arc<CallTrie>> {
         self.0.get(&id)?.as_ref()
     }
 }
@@ -90,7 +90,7 @@ impl std::fmt::Debug for CallTriesKnownToQuerier {
     }
 }
 
-impl ConditionsForSendingUnprunedTrees {
+impl FullTreeTransferOptions {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
     /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
     ///

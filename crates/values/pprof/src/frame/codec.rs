@@ -11,7 +11,7 @@ use flamelake_model::varint::unzigzag;
 use flamelake_model::{ErrorCode, HasErrorCode, ProfileId};
 
 use super::deltas;
-use super::{Function, LabelledSampleRange, Line, Location, Mapping, ProfileFrame, StringTable, ValueType};
+use super::{Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringTable, ValueType};
 use crate::reader::ProtobufReader;
 
 pub(super) const VERSION: u8 = 1;
@@ -127,7 +127,7 @@ impl ProfileFrame {
             let samples_start = end;
             let samples = u32::try_from(input.number()?).map_err(|_| SAMPLES)?;
             end = end.checked_add(samples).ok_or(SAMPLES)?;
-            Ok(LabelledSampleRange { labels, samples_start, samples_end: end })
+            Ok(SameLabelSampleRange { labels, samples_start, samples_end: end })
         })?;
         Ok(())
     }

@@ -11,7 +11,7 @@ use super::{SERVER_LABELS, SamplesGroupedByLabels};
 use crate::demangle::{demangle, may_be_mangled};
 use crate::error::DecodeError;
 use crate::frame::{
-    Function, LabelledSampleRange, Line, Location, Mapping, ProfileFrame, StringRef, StringTable, UncheckedStrings,
+    Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringRef, StringTable, UncheckedStrings,
     ValueType,
 };
 use crate::id_map::ABSENT;
@@ -149,7 +149,7 @@ impl FrameWriter {
             let labels = labels
                 .map(|(n, v)| (label_strings.get(&mut self.texts, n), label_strings.get(&mut self.texts, v)))
                 .collect();
-            frame.groups.push(LabelledSampleRange {
+            frame.groups.push(SameLabelSampleRange {
                 labels,
                 samples_start,
                 samples_end: frame.sample_stacks.len() as u32,

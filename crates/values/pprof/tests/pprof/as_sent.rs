@@ -155,7 +155,7 @@ fn files_say_when_their_profiles_were_taken() {
     assert_eq!(whole.merged_timing(), MergedProfileTiming { time_nanos: 20, duration_nanos: 40, period: 7 });
     whole.name_unsymbolised_locations();
     let profile_type = flamelake_model::ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap();
-    let meta = PprofMetadata::with_actual_timing(&profile_type, flamelake_model::TimestampMs(1), whole.merged_timing());
+    let meta = PprofMetadata::for_pprof_file(&profile_type, flamelake_model::TimestampMs(1), whole.merged_timing());
     let written = whole.encode(Some(&meta));
     let profile = <crate::message::Profile as prost::Message>::decode(written.as_slice()).unwrap();
     assert_eq!((profile.time_nanos, profile.duration_nanos, profile.period), (20, 40, 7));

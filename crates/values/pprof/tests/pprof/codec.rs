@@ -90,7 +90,7 @@ pub(crate) fn walk(frame: &ProfileFrame) {
         let _ = frame.strings.get(function.filename);
     }
     for stack in &frame.sample_stacks {
-        assert!(frame.stack(*stack).iter().all(|at| (*at as usize) < frame.locations.len()));
+        assert!(frame.locations_of_stack(*stack).iter().all(|at| (*at as usize) < frame.locations.len()));
     }
     for group in &frame.groups {
         let _ = &frame.sample_stacks[group.samples_start as usize..group.samples_end as usize];

@@ -145,7 +145,7 @@ fn feed(frame: &ProfileFrame, builder: &mut PprofBuilder) {
         })
         .collect();
     for (at, stack) in frame.sample_stacks.iter().enumerate() {
-        let stack: Vec<u32> = frame.stack(*stack).iter().map(|l| locations[*l as usize]).collect();
+        let stack: Vec<u32> = frame.locations_of_stack(*stack).iter().map(|l| locations[*l as usize]).collect();
         builder.add_sample(&stack, frame.sample_values[at * frame.sample_types.len()]);
     }
 }

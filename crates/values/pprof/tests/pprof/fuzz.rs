@@ -109,7 +109,7 @@ fn fuzz_pprof_push() {
     let mut decoder = ProfileDecoder::new();
     fuzz::fuzz_with_mutations("pprof push", &packed(), |bytes| {
         let Ok(frames) = decoder.decode_to_profile_frames(bytes, &spy(), &limits, ID) else { return };
-        let theirs = Profile::decode(decoder.uncompressed_bytes_or_content_hash()).expect("we read it");
+        let theirs = Profile::decode(decoder.content_identity_bytes()).expect("we read it");
         // The format does not define which entry a duplicate id refers to.
         if !has_distinct_ids(&theirs) {
             return;
@@ -173,7 +173,7 @@ fn fuzz_go_repair() {
         assert_eq!(repaired.is_ok(), as_sent.is_ok());
         let (Ok(repaired), Ok(as_sent)) = (repaired, as_sent) else { return };
         repaired.iter().for_each(round_trip);
-        let sent = Profile::decode(plain.uncompressed_bytes_or_content_hash()).expect("we read it");
+        let sent = Profile::decode(plain.content_identity_bytes()).expect("we read it");
         let is_whole = as_sent.iter().map(|frame| frame.sample_stacks.len()).sum::<usize>() == sent.sample.len();
         if is_whole && has_distinct_ids(&sent) {
             assert_eq!(totals(&repaired), totals(&as_sent));

@@ -16,9 +16,8 @@ fn fixed(profile: ProfileBuilder) -> String {
 #[test]
 fn language_is_told_by_spy_then_by_texts() {
     let of = |texts: &[&str], spy: &str| {
-        let profile = texts
-            .iter()
-            .fold(ProfileBuilder::new(&[("c", "u")]).source_file(""), |p, text| p.unreferenced_string(text));
+        let profile =
+            texts.iter().fold(ProfileBuilder::new(&[("c", "u")]).source_file(""), |p, text| p.with_unused_string(text));
         let mut decoder = ProfileDecoder::new();
         // Overwrite the builder's default file name, "main.go", which would always be detected as Go.
         let bytes = profile.encode_uncompressed();

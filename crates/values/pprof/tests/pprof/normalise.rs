@@ -47,7 +47,7 @@ fn sums_stop_at_the_largest_number() {
 #[test]
 fn only_what_samples_use_stays() {
     let frame = frame(
-        &ProfileBuilder::cpu().unreferenced_string("unused").folded_stacks("gone;x 0\nmain;a 1").encode_uncompressed(),
+        &ProfileBuilder::cpu().with_unused_string("unused").folded_stacks("gone;x 0\nmain;a 1").encode_uncompressed(),
     );
     let texts: Vec<&str> = frame.strings.iter().collect();
     assert!(!texts.contains(&"unused") && !texts.contains(&"gone"), "{texts:?}");

@@ -184,7 +184,8 @@ pub(crate) fn found(frames: &[ProfileFrame]) -> Meaning {
             let own = own.filter(|(name, _)| !name.starts_with("__") && *name != "service_name");
             let labels: Vec<(String, String)> = own.map(|(n, v)| (n.to_owned(), v.to_owned())).collect();
             for at in group.samples_start as usize..group.samples_end as usize {
-                let words = frame.stack(frame.sample_stacks[at]).iter().map(|l| frame_words(frame, *l)).collect();
+                let words =
+                    frame.locations_of_stack(frame.sample_stacks[at]).iter().map(|l| frame_words(frame, *l)).collect();
                 let span = frame.sample_spans.get(at).copied().unwrap_or(0);
                 let trace = frame.sample_traces.get(at).copied().unwrap_or([0; 16]);
                 let sums = meaning.entry((labels.clone(), span, trace, words)).or_insert_with(|| vec![0; columns]);
@@ -271,7 +272,7 @@ proptest! {
         }
         // Skipping validation must not cause a panic either, because the query path scans profiles without validating them.
         if decoder.decode(&bytes, 0).is_ok() {
-            decoder.repair_go_profile();
+            decoder.repair_go_names_and_stacks();
             decoder.normalise();
             let split = decoder.group_samples_by_labels(&spy()).unwrap();
             let _ = decoder.build_profile_frames_for_ingesters(&split, ID);

@@ -56,7 +56,7 @@ pub(crate) fn frame(bytes: &[u8]) -> ProfileFrame {
 fn assert_invariants(frame: &ProfileFrame) {
     assert_eq!(frame.strings.get(0), "");
     let stacks: std::collections::BTreeSet<&[u32]> =
-        (0..frame.stack_ends.len() as u32).map(|s| frame.stack(s)).collect();
+        (0..frame.stack_ends.len() as u32).map(|s| frame.locations_of_stack(s)).collect();
     assert_eq!(stacks.len(), frame.stack_ends.len(), "stacks are distinct");
     assert!(frame.sample_values.iter().all(|value| *value >= 0));
     assert!(frame.sample_values.chunks(frame.sample_types.len()).all(|values| values.iter().any(|v| *v != 0)));
@@ -87,7 +87,7 @@ pub(crate) fn stack_text(frame: &ProfileFrame, stack: u32) -> String {
         let address = if location.address == 0 { String::new() } else { format!("@{:#x}", location.address) };
         names.join(" > ") + &address
     };
-    frame.stack(stack).iter().rev().map(location).collect::<Vec<_>>().join(";")
+    frame.locations_of_stack(stack).iter().rev().map(location).collect::<Vec<_>>().join(";")
 }
 
 /// Renders one sorted `stack values…` line per sample, with its span and trace if it has them. If there are several groups, each starts

@@ -9,12 +9,12 @@ use flamelake_analysis::gate::{
     BenchmarkCheckReport, BenchmarkCheckSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
     function_regexes_for_benchmarked_modules,
 };
-use flamelake_analysis::kind::group_types_by_measurement;
+use flamelake_analysis::kind::group_equivalent_profile_types;
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_client::compare::format_stack_filter_for_comparison;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_model::tree::{ROOT_NODE, Tree};
 
@@ -91,7 +91,7 @@ impl<'a> StoredRuns<'a> {
     /// Returns the name of the measurement to compare, such as `cpu`. It is not a full profile type ID, because the two builds may store
     /// the same measurement under different IDs.
     pub(super) async fn choose_profile_type(&self) -> anyhow::Result<String> {
-        let kind = group_types_by_measurement(&self.queries.find_profile_types_for_query().await?)
+        let kind = group_equivalent_profile_types(&self.queries.resolve_profile_type_ids().await?)
             .pop()
             .context("cannot compare the builds: their profile files have no samples")?;
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
@@ -156,12 +156,12 @@ impl<'a> StoredRuns<'a> {
 
     async fn read_own_code(&self, profile_type: &str, filter: &StackFilter) -> anyhow::Result<ApplicationFunctions> {
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Functions],
+            include: vec![ProfileReportSection::Functions],
             limit: Some(TABLE_ROWS_MAX),
             stacks: StackFilter { is_own_only: true, ..filter.clone() }.to_string(),
             ..CostReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        let report = self.queries.client().fetch_cost_report(&request).await?;
+        let report = self.queries.client().fetch_aggregated_report(&request).await?;
         Ok(ApplicationFunctions::from_names(report.functions.iter().map(|row| row.function.as_str())))
     }
 
@@ -174,12 +174,12 @@ impl<'a> StoredRuns<'a> {
     ) -> anyhow::Result<AggregatedProfileReport> {
         let selector = format!(r#"{{build="{}",run="{number}"}}"#, BUILDS[side]);
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Callees],
+            include: vec![ProfileReportSection::Callees],
             nodes_max: Some(NODES_MAX),
             stacks: stacks.to_owned(),
             ..CostReportRequest::new(profile_type, &selector, self.queries.range)
         };
-        Ok(self.queries.client().fetch_cost_report(&request).await?)
+        Ok(self.queries.client().fetch_aggregated_report(&request).await?)
     }
 
     /// Looks up the source file and line of `function` in the new build, and stores them in `explanation`.
@@ -190,12 +190,12 @@ impl<'a> StoredRuns<'a> {
         explanation: &mut CostGrowthExplanation,
     ) -> anyhow::Result<()> {
         let request = CostReportRequest {
-            include: vec![OptionalReportPart::Lines],
+            include: vec![ProfileReportSection::Lines],
             functions: vec![function.to_owned()],
-            stacks: StackFilter::parse(&explanation.build_callee_stack_filter())?.to_string(),
+            stacks: StackFilter::parse(&explanation.blamed_callee_filter())?.to_string(),
             ..CostReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        explanation.choose_source_line(&self.queries.client().fetch_cost_report(&request).await?.lines);
+        explanation.set_blamed_line(&self.queries.client().fetch_aggregated_report(&request).await?.lines);
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use flamelake_api::querier::v1::{
 };
 use flamelake_api::types::v1::{ExemplarType, Labels, Point, TimeSeriesAggregationType};
 use flamelake_client::query::QUERIER_SERVICE;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
 use flamelake_client::{Client, retry_transient};
 use flamelake_model::{ProfileType, is_gauge_profile_type};
 use prost::Message;
@@ -112,7 +112,7 @@ impl Source {
     ) -> anyhow::Result<BTreeSet<i64>> {
         let request = CostReportRequest::new(&process.profile_type, &process.selector(), range);
         let request =
-            CostReportRequest { step_ms: Some(step_ms), include: vec![OptionalReportPart::Series], ..request };
+            CostReportRequest { step_ms: Some(step_ms), include: vec![ProfileReportSection::Series], ..request };
         let report = self.readings(&request).await?;
         // Keep the time steps in which the process may have pushed. The server fills a step without a push by repeating the previous value,
         // so a repeated value other than 0 is not a sign of a push.
@@ -138,7 +138,7 @@ impl Source {
 
     async fn readings(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
         let _slot = self.slots.acquire().await?;
-        Ok(retry_transient(async || self.client.fetch_cost_report(request).await).await?)
+        Ok(retry_transient(async || self.client.fetch_aggregated_report(request).await).await?)
     }
 
     async fn points(&self, request: &SelectSeriesRequest) -> anyhow::Result<Vec<Point>> {

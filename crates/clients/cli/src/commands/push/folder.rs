@@ -4,7 +4,7 @@
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
-use flamelake_formats::is_profile_type_suffix;
+use flamelake_formats::is_short_profile_type_name;
 use flamelake_model::label_name::SERVICE_NAME;
 
 /// Maximum number of files. A folder with more was probably given by mistake.
@@ -141,7 +141,7 @@ fn parse_path(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>
         }
     }
     let folder_kind = folders.iter().rev().find_map(|part| kind_of_word(part));
-    let kind = kind.or(folder_kind).filter(|kind| is_profile_type_suffix(kind)).map(str::to_owned);
+    let kind = kind.or(folder_kind).filter(|kind| is_short_profile_type_name(kind)).map(str::to_owned);
     if !labels.iter().any(|(name, _)| name == SERVICE_NAME) {
         let service = service.unwrap_or_else(|| root.to_owned());
         labels.insert(0, (SERVICE_NAME.to_owned(), service));

@@ -1,7 +1,9 @@
 //! Converts cumulative profiles in text form to pprof, so that Go's `?debug=1` and jemalloc's files are subtracted like binary ones.
 
 use bytes::Bytes;
-use flamelake_formats::{AppName, DecodeLimits, IngestQueryParams, ProfileFileFormat, PushSeries, decode_profile_body};
+use flamelake_formats::{
+    AppName, DecodeLimits, IncomingSeries, IngestQueryParams, ProfileFileFormat, decode_profile_body,
+};
 use flamelake_model::label_name;
 
 /// Converts a text profile with cumulative values to a pprof profile without a timestamp. Returns the value of its label `__name__`, and
@@ -13,7 +15,7 @@ pub(super) fn as_pprof(format: ProfileFileFormat, plain: &Bytes, bytes_max: usiz
 }
 
 /// Converts a text profile of Go or jemalloc, cumulative or not, and returns its labels and its pprof.
-pub(crate) fn convert(format: ProfileFileFormat, plain: &Bytes, bytes_max: usize) -> Option<(PushSeries, Bytes)> {
+pub(crate) fn convert(format: ProfileFileFormat, plain: &Bytes, bytes_max: usize) -> Option<(IncomingSeries, Bytes)> {
     if !matches!(format, ProfileFileFormat::GoText | ProfileFileFormat::Jemalloc) {
         return None;
     }

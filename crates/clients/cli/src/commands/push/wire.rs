@@ -6,7 +6,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use flamelake_client::{CallError, Client};
-use flamelake_formats::{ProfileFileFormat, is_compressed, is_profile_type_suffix, quote_label_value};
+use flamelake_formats::{ProfileFileFormat, is_compressed, is_short_profile_type_name, quote_label_value};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::pushes::IngestResponse;
 use flate2::Compression;
@@ -90,7 +90,7 @@ fn ingest_path(push: &Push, format: ProfileFileFormat) -> anyhow::Result<String>
     let service = push.label("service_name").unwrap_or("unknown_service");
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
-    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_profile_type_suffix(end));
+    let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_short_profile_type_name(end));
     // For these formats, the server reads a suffix such as `.cpu` as the kind of profile. It would therefore misread a service that is
     // named `shop.cpu`.
     let is_misleading =
@@ -142,7 +142,7 @@ pub(super) fn kind(push: &Push, format: ProfileFileFormat) -> anyhow::Result<Opt
         ProfileFileFormat::Speedscope | ProfileFileFormat::Pstats | ProfileFileFormat::Callgrind => given,
         _ => None,
     };
-    if let Some(unknown) = kind.filter(|kind| !is_profile_type_suffix(kind)) {
+    if let Some(unknown) = kind.filter(|kind| !is_short_profile_type_name(kind)) {
         bail!(
             "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
              another kind listed in docs/ingest.md",

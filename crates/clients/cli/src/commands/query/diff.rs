@@ -5,7 +5,7 @@
 use anyhow::{bail, ensure};
 use flamelake_analysis::compare::ProfileComparisonOptions;
 use flamelake_client::compare::ComparedProfiles;
-use flamelake_client::compare::compare_profile_selections;
+use flamelake_client::compare::compare_if_any_profiles;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::TABLE_ROWS_MAX;
 
@@ -35,7 +35,7 @@ pub(super) async fn show(
         all_functions: true,
         ..ProfileComparisonOptions::default()
     };
-    let compared = compare_profile_selections(base, queries, &options).await?;
+    let compared = compare_if_any_profiles(base, queries, &options).await?;
     let Some(ComparedProfiles { profile_type_ids: types, comparison: found }) =
         compared.filter(|compared| compared.comparison.baseline.profiles + compared.comparison.candidate.profiles > 0)
     else {

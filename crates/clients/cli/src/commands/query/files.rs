@@ -5,9 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::kind::{
-    is_better_source_of_measurement, resolve_profile_types, warning_if_allocations_replace_inuse,
-};
+use flamelake_analysis::kind::{allocation_fallback_warning, resolve_profile_types, supersedes_profile_type};
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::type_name::{is_cpu_profile_type, is_gauge_profile_type};
 use flamelake_api::go_pgo_rejection_reason;
@@ -32,10 +30,8 @@ use crate::time::show_range;
 const PIPE_PADDING: [u8; 8] = [14 << 3, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0];
 
 pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Result<()> {
-    let types = queries.find_profile_types_for_query().await?;
-    if let Some(warning) =
-        warning_if_allocations_replace_inuse(queries.wanted_type.as_deref().unwrap_or_default(), &types)
-    {
+    let types = queries.resolve_profile_type_ids().await?;
+    if let Some(warning) = allocation_fallback_warning(queries.wanted_type.as_deref().unwrap_or_default(), &types) {
         crate::output::terminal::print_to_stderr(warning);
     }
     let profile_type = choose_one(types);
@@ -75,7 +71,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
 /// Resolves the profile type, which must be a CPU profile because `go build` accepts no other type.
 async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     let mut types = match queries.wanted_type {
-        Some(_) => queries.find_profile_types_for_query().await?,
+        Some(_) => queries.resolve_profile_type_ids().await?,
         None => queries.list_profile_types_of_selected_series().await?,
     };
     if let (Some(_), [given, ..]) = (&queries.wanted_type, &types[..])
@@ -102,7 +98,7 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
 /// omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
     let best = (0..types.len())
-        .reduce(|best, at| if is_better_source_of_measurement(&types[at], &types[best]) { at } else { best })?;
+        .reduce(|best, at| if supersedes_profile_type(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);
     if !types.is_empty() {
         print_to_stderr(&format!(
@@ -124,7 +120,9 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
     match queries.fetch_cost_report(&request).await {
         Ok(report) => Ok((report.total.measure == AggregationMethod::Average).then_some(report.total.value)),
         Err(error) if !lacks_route(&error) => Err(error),
-        Err(_) if is_gauge_profile_type(profile_type) => queries.fetch_average_over_range(profile_type).await.map(Some),
+        Err(_) if is_gauge_profile_type(profile_type) => {
+            queries.fetch_average_profile_total(profile_type).await.map(Some)
+        }
         Err(_) => Ok(None),
     }
 }

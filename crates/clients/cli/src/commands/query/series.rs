@@ -1,7 +1,7 @@
 //! `flamelake query series`: rates, averages or sums over time.
 
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, OptionalReportPart, TABLE_ROWS_MAX};
+use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_config::parse_duration;
 
 use crate::arguments::canonical_label;
@@ -46,9 +46,9 @@ pub(super) async fn show(
         step_ms: Some(step_ms),
         limit: Some(limit.unwrap_or(if is_table { GROUPS } else { TABLE_ROWS_MAX })),
         include: if is_table {
-            vec![OptionalReportPart::Series]
+            vec![ProfileReportSection::Series]
         } else {
-            vec![OptionalReportPart::Series, OptionalReportPart::Sums]
+            vec![ProfileReportSection::Series, ProfileReportSection::Sums]
         },
         ..queries.new_cost_report_request()
     };

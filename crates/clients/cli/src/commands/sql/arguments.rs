@@ -32,7 +32,10 @@ pub struct SqlCommandArguments {
 impl SqlCommandArguments {
     /// Parses the arguments, using `server_config_keys` to recognise which server flags take a value. Returns `None` if the user asked for
     /// help.
-    pub fn parse(arguments: &[String], server_config_keys: &[ConfigKeySpec]) -> anyhow::Result<Option<Self>> {
+    pub fn parse_unless_help(
+        arguments: &[String],
+        server_config_keys: &[ConfigKeySpec],
+    ) -> anyhow::Result<Option<Self>> {
         let mut all = Self {
             statement: None,
             tenant: TenantId::anonymous(),
@@ -108,7 +111,10 @@ mod tests {
 
     fn parse(words: &[&str]) -> anyhow::Result<Option<SqlCommandArguments>> {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        SqlCommandArguments::parse(&words, &[key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")])
+        SqlCommandArguments::parse_unless_help(
+            &words,
+            &[key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")],
+        )
     }
 
     #[test]

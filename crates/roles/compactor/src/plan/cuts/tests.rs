@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::meta::{TimePeriod, Ulid, WriteAheadLogRange};
+use flamelake_block::meta::{RowTimeBounds, Ulid, WriteAheadLogRange};
 use proptest::prelude::*;
 
 use super::*;
@@ -71,7 +71,7 @@ impl Store {
             let Some(task) = tasks.first() else { return };
             let sources: Vec<_> = task.job.blocks.iter().map(|block| self.live.remove(block).unwrap()).collect();
             assert!(sources.len() == 1 || sources.iter().map(|(meta, _)| meta.bytes).sum::<u64>() <= bytes_max);
-            for TimePeriod { first_ns, last_ns } in TimePeriod::split_timeline_at(&task.cuts) {
+            for RowTimeBounds { first_ns, last_ns } in RowTimeBounds::split_timeline_at(&task.cuts) {
                 let rows = sources
                     .iter()
                     .flat_map(|(_, rows)| rows)

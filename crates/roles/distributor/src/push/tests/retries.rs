@@ -8,8 +8,8 @@ impl Harness {
     /// Pushes as the OTLP route does.
     async fn export(
         &self,
-        series: Vec<PushSeries>,
-        idle: Vec<PushSeries>,
+        series: Vec<IncomingSeries>,
+        idle: Vec<IncomingSeries>,
     ) -> Result<Option<(usize, String)>, RpcError> {
         self.distributor.push_decoded(&TenantId::anonymous(), series, idle).await?.into_partial_result()
     }
@@ -25,14 +25,14 @@ fn slow() -> Harness {
 
 /// A profile of a little more than 3 KiB.
 fn padded() -> Vec<u8> {
-    cpu().folded_stacks("main 1").unreferenced_string(&"x".repeat(3 << 10)).gzip()
+    cpu().folded_stacks("main 1").with_unused_string(&"x".repeat(3 << 10)).gzip()
 }
 
-fn several(count: usize) -> Vec<PushSeries> {
+fn several(count: usize) -> Vec<IncomingSeries> {
     (0..count).map(|service| series(&format!("s{service}"), vec![padded()])).collect()
 }
 
-fn idle() -> Vec<PushSeries> {
+fn idle() -> Vec<IncomingSeries> {
     vec![series("idle", vec![cpu().gzip()])]
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, FlushedLogPosition, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
@@ -14,7 +14,7 @@ use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriter
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::execute;
+use flamelake_query_engine::execute_query;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
@@ -86,14 +86,14 @@ impl Process {
         let watermarks = state
             .covered
             .iter()
-            .map(|(log, through)| FlushedLogPosition { log: log.clone(), through: *through })
+            .map(|(log, through)| WalFlushWatermark { log: log.clone(), through: *through })
             .collect();
         let request =
             IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
         let mut answers = vec![self.ingester.query(request).await.unwrap()];
         for ulid in state.blocks.keys() {
             let reader = BlockReader::open(self.bucket.clone(), &tenant(), *ulid).await.unwrap();
-            answers.push(execute(&reader, &query).await.unwrap());
+            answers.push(execute_query(&reader, &query).await.unwrap());
         }
         let mut merged = flamelake_model::tree::Tree::default();
         for answer in answers {

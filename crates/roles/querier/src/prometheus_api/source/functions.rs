@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionPoint, FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
+    FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
 };
 use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{LabelsToKeep, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest};
+use flamelake_promql::{LabelsToKeep, SampleLoadRequest, SeriesWithSamples, WindowSemantics};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -25,7 +25,7 @@ impl ProfileSource<'_> {
         load: &SampleLoadRequest,
         selection: ProfileSelectionCriteria,
         names: &[(String, String)],
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let first = selection.range.start();
         // Decide which function gets a stack's value as its self value. In goroutine profiles, that is the innermost function outside Go's
         // runtime, as in the function tables of reports. Costs that include callees are still reported for the runtime's functions.
@@ -66,14 +66,14 @@ fn series(
     names: &[(String, String)],
     answer: FunctionSeriesResult,
     first: TimestampMs,
-) -> Vec<RangeSeries> {
+) -> Vec<SeriesWithSamples> {
     let wants_function = match labels {
         LabelsToKeep::All => true,
         LabelsToKeep::Only(names) => names.iter().any(|name| name == FUNCTION),
         LabelsToKeep::AllBut(names) => names.iter().all(|name| name != FUNCTION),
     };
     let metric = selected.metric;
-    let value = |point: &FunctionPoint| if metric == Metric::Function { point.total } else { point.self_value };
+    let value = |point: &FunctionSeriesPoint| if metric == Metric::Function { point.total } else { point.self_value };
     let matching =
         |part: &FunctionTimeSeries| selected.function.iter().all(|matcher| matcher.matches_value(&part.function));
     let mut all: BTreeMap<_, BTreeMap<i64, i64>> = BTreeMap::new();
@@ -93,11 +93,11 @@ fn series(
     }
     all.into_iter()
         .filter(|(_, sums)| !sums.is_empty())
-        .map(|(labels, sums)| RangeSeries {
+        .map(|(labels, sums)| SeriesWithSamples {
             name: Some(metric.name().into()),
             labels,
             points: sums.into_iter().map(|(at, sum)| (at, sum as f64)).collect(),
-            layout: PointsInTimeWindowRule::Samples,
+            layout: WindowSemantics::Samples,
         })
         .collect()
 }
@@ -119,7 +119,7 @@ mod tests {
             function: function.to_owned(),
             points: points
                 .iter()
-                .map(|&(at, self_value, total)| FunctionPoint { timestamp: TimestampMs(at), self_value, total })
+                .map(|&(at, self_value, total)| FunctionSeriesPoint { timestamp: TimestampMs(at), self_value, total })
                 .collect(),
         };
         let functions = vec![

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{AggregatedProfileValues, PushHistoryOfProcess};
+use flamelake_analysis::reading::{AggregatedProfileValues, ProcessPushHistory};
 use flamelake_model::process::SampleLabelNames;
 use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
@@ -19,7 +19,7 @@ pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
     pub(super) profile_type: String,
     /// The processes with their push times. Empty if there are no profiles.
-    pub(super) processes: Vec<PushHistoryOfProcess>,
+    pub(super) processes: Vec<ProcessPushHistory>,
     pub(super) sample_labels: SampleLabelNames,
 }
 
@@ -37,7 +37,7 @@ impl ProfileSource<'_> {
         Ok(Pushes {
             selected: selected.clone(),
             profile_type: profile_type.to_string(),
-            processes: readings.processes().to_vec(),
+            processes: readings.push_histories().to_vec(),
             sample_labels: readings.per_sample_label_names().clone(),
         })
     }
@@ -68,9 +68,8 @@ impl Pushes {
     pub(super) fn process_of(&self, exposed: &Labels) -> Labels {
         let metric = self.selected.metric;
         let own = exposed.iter().filter(|label| !metric.is_function_label(&label.name));
-        self.sample_labels.strip_sample_and_internal_labels(&Labels::from_pairs(
-            own.map(|label| (metric.stored_name(&label.name), &label.value)),
-        ))
+        self.sample_labels
+            .process_labels(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
     }
 
     /// Returns the PromQL labels of a process's base series, or `None` if the selector excludes it. The base series has only the labels of

@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ConsecutivePushes, PushHistoryOfProcess, RateWindows, TimeBucketWeights};
+use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory, RateWindows, TimeBucketWeights};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
 use flamelake_promql::{
-    DurationMsDisplay, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, TimedValue, check_sample_limit,
+    DurationMsDisplay, SampleLoadRequest, SeriesWithSamples, TimedValue, WindowSemantics, check_sample_limit,
 };
 
 use super::pushes::Pushes;
@@ -84,7 +84,7 @@ impl ProfileSource<'_> {
         selected: &SelectedMetric,
         profile_type: &ProfileType,
         load: &SampleLoadRequest,
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         for resolution in Resolution::choices(load) {
             match self.window_amounts(selected, profile_type, load, resolution).await {
                 Ok(Some(answer)) => {
@@ -137,7 +137,7 @@ impl ProfileSource<'_> {
         profile_type: &ProfileType,
         load: &SampleLoadRequest,
         resolution: Resolution,
-    ) -> Result<Option<Vec<RangeSeries>>, StatusError> {
+    ) -> Result<Option<Vec<SeriesWithSamples>>, StatusError> {
         let cell_ms = resolution.cell_ms;
         let margin = margin_ms(load);
         // The values will be read in whole time buckets of `cell_ms`. The push times must cover the same profiles, so align their range to
@@ -243,8 +243,8 @@ impl SeriesBuilder {
         &self,
         pushes: &Pushes,
         windows: &RateWindows,
-        values: Vec<RangeSeries>,
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+        values: Vec<SeriesWithSamples>,
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let mut members: BTreeMap<Labels, Vec<usize>> = BTreeMap::new();
         for (index, process) in pushes.processes.iter().enumerate() {
             members.entry(process.labels.only(&self.keys)).or_default().push(index);
@@ -275,11 +275,11 @@ impl SeriesBuilder {
             check_sample_limit(samples, self.samples_max)?;
             if !points.is_empty() {
                 let name = Some(Arc::clone(&name));
-                all.push(RangeSeries {
+                all.push(SeriesWithSamples {
                     name,
                     labels,
                     points: points.into(),
-                    layout: PointsInTimeWindowRule::WindowAmounts,
+                    layout: WindowSemantics::WindowAmounts,
                 });
             }
         }
@@ -290,7 +290,7 @@ impl SeriesBuilder {
     ///
     /// A total of 0 is included if the selector matches the process, so that an idle process gets the rate 0. A total other than 0 is
     /// included only if no samples were read (`has_totals`). Otherwise the samples already contain that value, and it would count twice.
-    fn totals(&self, pushes: &Pushes, process: &PushHistoryOfProcess) -> Arc<[TimedValue]> {
+    fn totals(&self, pushes: &Pushes, process: &ProcessPushHistory) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
         let is_needed = |period: &&ConsecutivePushes| if period.sum == 0 { keeps_zeros } else { self.has_totals };
         let periods = process.periods.iter().filter(is_needed);
@@ -300,7 +300,7 @@ impl SeriesBuilder {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorEvaluationContext};
+    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorHints};
 
     use super::*;
 
@@ -322,7 +322,7 @@ mod tests {
                 until: length,
                 bucket_ms: 1,
                 ends: EvaluationTimes::new(0, length, step),
-                usage: SelectorEvaluationContext::default(),
+                usage: SelectorHints::default(),
             };
             assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");
         }

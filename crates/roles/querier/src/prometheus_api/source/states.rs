@@ -10,7 +10,7 @@ use std::sync::Arc;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{ErrorCode, Labels, LabelsBuilder, ProfileType, StatusError};
 use flamelake_promql::{
-    LabelsToKeep, PointsInTimeWindowRule, RangeSeries, SampleLoadRequest, SeriesExistenceTimes, TimedValue,
+    LabelsToKeep, SampleLoadRequest, SeriesExistenceTimes, SeriesWithSamples, TimedValue, WindowSemantics,
     check_sample_limit,
 };
 
@@ -27,7 +27,7 @@ impl ProfileSource<'_> {
         selected: &SelectedMetric,
         profile_type: &ProfileType,
         load: &SampleLoadRequest,
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let single = SampleLoadRequest { labels: LabelsToKeep::All, bucket_ms: 1, ..load.clone() };
         match self.filled_states(selected, profile_type, &single).await {
             // There are too many samples to read them one by one, so read their sums instead and insert no zeros. The PromQL expression
@@ -44,7 +44,7 @@ impl ProfileSource<'_> {
         selected: &SelectedMetric,
         profile_type: &ProfileType,
         load: &SampleLoadRequest,
-    ) -> Result<Vec<RangeSeries>, StatusError> {
+    ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
         // Read the push times before the values. In the other order, a push that arrives in between would seem to have no values, and would
         // get zeros.
@@ -88,14 +88,14 @@ struct Filling {
 #[derive(Debug, Default)]
 struct Sender {
     times: Vec<i64>,
-    series: Vec<RangeSeries>,
+    series: Vec<SeriesWithSamples>,
     /// The labels of a series that is always 0. It is returned for each PromQL window in which the process pushed profiles but has no
     /// matching samples.
     default_series: Option<Labels>,
 }
 
 impl Filling {
-    fn fill(self, pushes: &Pushes, series: Vec<RangeSeries>) -> Result<Vec<RangeSeries>, StatusError> {
+    fn fill(self, pushes: &Pushes, series: Vec<SeriesWithSamples>) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let name: Arc<str> = pushes.selected.metric.name().into();
         let mut all = Vec::new();
         let mut samples = 0;
@@ -107,12 +107,7 @@ impl Filling {
             {
                 let name = Some(Arc::clone(&name));
                 let labels = labels.clone();
-                series.push(RangeSeries {
-                    name,
-                    labels,
-                    points: Arc::new([]),
-                    layout: PointsInTimeWindowRule::Samples,
-                });
+                series.push(SeriesWithSamples { name, labels, points: Arc::new([]), layout: WindowSemantics::Samples });
             }
             for one in &series {
                 let unless = (default_series.as_ref() == Some(&one.labels)).then(|| times_of(&series));
@@ -126,7 +121,7 @@ impl Filling {
         Ok(all)
     }
 
-    fn senders(self, pushes: &Pushes, series: Vec<RangeSeries>) -> BTreeMap<Labels, Sender> {
+    fn senders(self, pushes: &Pushes, series: Vec<SeriesWithSamples>) -> BTreeMap<Labels, Sender> {
         let mut senders: BTreeMap<Labels, Sender> = BTreeMap::new();
         for process in &pushes.processes {
             let sender = senders.entry(pushes.exposed(&process.labels)).or_default();
@@ -147,7 +142,7 @@ impl Filling {
     ///
     /// A series normally appears only in the PromQL windows in which it has a real sample. If `unless` is set, it also appears in every
     /// window that contains none of the times in `unless` ([`SeriesExistenceTimes::unless`]).
-    fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
+    fn fill_series(self, series: &SeriesWithSamples, pushes: &[i64], unless: Option<Arc<[i64]>>) -> SeriesWithSamples {
         let presence = SeriesExistenceTimes { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
         // A zero is needed only if a PromQL window can contain both it and a real sample. Leaving out the other zeros keeps the series of
         // rarely seen functions small.
@@ -163,9 +158,8 @@ impl Filling {
         }
         points.extend_from_slice(&series.points);
         points.sort_by_key(|(at, _)| *at);
-        let layout =
-            if self.in_subquery { PointsInTimeWindowRule::Samples } else { PointsInTimeWindowRule::Filled(presence) };
-        RangeSeries { points: points.into(), layout, ..series.clone() }
+        let layout = if self.in_subquery { WindowSemantics::Samples } else { WindowSemantics::Filled(presence) };
+        SeriesWithSamples { points: points.into(), layout, ..series.clone() }
     }
 }
 
@@ -185,7 +179,7 @@ fn default_series(pushes: &Pushes, process: &Labels) -> Option<Labels> {
 }
 
 /// Returns the times at which any of the series has a sample, ascending.
-fn times_of(series: &[RangeSeries]) -> Arc<[i64]> {
+fn times_of(series: &[SeriesWithSamples]) -> Arc<[i64]> {
     let mut times: Vec<i64> = series.iter().flat_map(|one| one.points.iter().map(|(at, _)| *at)).collect();
     times.sort_unstable();
     times.dedup();

@@ -7,13 +7,13 @@ use flamelake_analysis::reading::AggregationMethod;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_gauge_profile_type, label_name};
-use flamelake_promql::{ValueKind, ValueKindRequiredByFunction, promql_execution_error};
+use flamelake_promql::{FunctionInputRequirement, SampleSemantics, promql_execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
 
 /// The kind of value of each profile type, by its id.
-pub(super) type ValueKinds = BTreeMap<String, ValueKind>;
+pub(super) type ValueKinds = BTreeMap<String, SampleSemantics>;
 
 impl ProfileSource<'_> {
     /// Returns the types of the selected series. A type that the selector names is included even if all its profiles are empty.
@@ -30,9 +30,10 @@ impl ProfileSource<'_> {
             }
             None => self.type_ids(selection.clone()).await?,
         };
-        let by_name = |id: &str| if is_gauge_profile_type(id) { ValueKind::State } else { ValueKind::Amount };
+        let by_name =
+            |id: &str| if is_gauge_profile_type(id) { SampleSemantics::State } else { SampleSemantics::Amount };
         let mut value_kinds: ValueKinds = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
-        if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
+        if value_kinds.values().all(|value_kind| *value_kind == SampleSemantics::State) {
             return Ok(value_kinds);
         }
         // A client can declare that its custom profile type is a gauge, like memory in use. First use a cheap label query to find the types
@@ -42,10 +43,11 @@ impl ProfileSource<'_> {
         let declaring =
             self.type_ids(ProfileSelectionCriteria { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
-            if let (ValueKind::Amount, true, Ok(kind)) = (*value_kind, declaring.contains(id), ProfileType::parse(id))
+            if let (SampleSemantics::Amount, true, Ok(kind)) =
+                (*value_kind, declaring.contains(id), ProfileType::parse(id))
                 && self.read_coverage(selected, &kind, range, None).await?.total().measure == AggregationMethod::Average
             {
-                *value_kind = ValueKind::State;
+                *value_kind = SampleSemantics::State;
             }
         }
         Ok(value_kinds)
@@ -65,13 +67,13 @@ impl ProfileSource<'_> {
 /// must not begin to fail.
 pub(super) fn apply_demand(
     value_kinds: &mut ValueKinds,
-    demand: ValueKindRequiredByFunction,
+    demand: FunctionInputRequirement,
 ) -> Result<Option<String>, StatusError> {
-    let ValueKindRequiredByFunction { function, value_kind } = demand;
+    let FunctionInputRequirement { function, value_kind } = demand;
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
-    if value_kind == ValueKind::Amount {
+    if value_kind == SampleSemantics::Amount {
         return Ok(Some(format!(
             "{function}() has no meaning for states such as {id}, because a state does not add up over time: use avg_over_time() \
              for its level, or deriv() for its growth"
@@ -93,9 +95,11 @@ mod tests {
 
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
-        let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
-        let rate = ValueKindRequiredByFunction { function: "rate", value_kind: ValueKind::Amount };
-        let deriv = ValueKindRequiredByFunction { function: "deriv", value_kind: ValueKind::State };
+        let both = || {
+            ValueKinds::from([("cpu".to_owned(), SampleSemantics::Amount), ("heap".to_owned(), SampleSemantics::State)])
+        };
+        let rate = FunctionInputRequirement { function: "rate", value_kind: SampleSemantics::Amount };
+        let deriv = FunctionInputRequirement { function: "deriv", value_kind: SampleSemantics::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());
@@ -107,7 +111,7 @@ mod tests {
         );
         assert_eq!(value_kinds.keys().collect::<Vec<_>>(), ["heap"]);
         assert_eq!(apply_demand(&mut value_kinds, deriv).unwrap(), None);
-        let mut amounts = ValueKinds::from([("cpu".to_owned(), ValueKind::Amount)]);
+        let mut amounts = ValueKinds::from([("cpu".to_owned(), SampleSemantics::Amount)]);
         assert_eq!(apply_demand(&mut amounts, rate).unwrap(), None);
         assert!(apply_demand(&mut amounts, deriv).unwrap_err().message.contains("use rate() or increase()"));
         assert_eq!(apply_demand(&mut ValueKinds::new(), rate).unwrap(), None);

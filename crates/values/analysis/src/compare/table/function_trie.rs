@@ -1,6 +1,6 @@
 //! Adds up the self values of call paths per function, both without and with the function's callees.
 
-use flamelake_model::top_k::{CallTrie, FunctionSumCalculator};
+use flamelake_model::top_k::{CallTrie, SelfAndTotalCalculator};
 use flamelake_model::tree::Tree;
 use foldhash::HashMap;
 
@@ -56,7 +56,7 @@ impl FunctionTrie {
             owners.push((node, owner));
         }
         let mut nodes = Vec::from_iter((0..calls.len() as u32).map(|node| (node, ())));
-        let trie = CallTrie::from_paths_to_nodes(&mut nodes, calls.len(), |node| calls[node as usize], |_| "");
+        let trie = CallTrie::from_tree_subset(&mut nodes, calls.len(), |node| calls[node as usize], |_| "");
         owners.iter_mut().for_each(|(node, _)| *node = nodes[*node as usize].0);
         let mut names = vec![(0, 0); trie.name_count()];
         for (&(node, ()), &(_, function)) in nodes.iter().zip(&calls).skip(1) {
@@ -76,7 +76,7 @@ impl FunctionTrie {
             of_nodes.push((node, value));
         }
         of_nodes.sort_unstable_by_key(|(node, _)| *node);
-        let mut fold = FunctionSumCalculator::new(&self.trie);
+        let mut fold = SelfAndTotalCalculator::new(&self.trie);
         fold.compute_sums(&of_nodes);
         self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.self_and_total_of(name).total);
         sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()

@@ -5,8 +5,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    Comparison, ComparisonParameters, ComparisonTable, ProcessCost, ProfileComparisonOptions, ProfileSetCosts,
-    TIME_SLICES_MAX, TimeSliceOrProcess, compare_profile_sets,
+    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSide, ComparisonTable, ProcessCost,
+    ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch;
@@ -59,7 +59,7 @@ impl SimulatedFleet {
         Self { version, measure: AggregationMethod::Rate, seconds: 10.0, stacks, costs }
     }
 
-    fn observe(&self) -> ProfileSetCosts {
+    fn observe(&self) -> ComparisonSide {
         let pods = self.costs.len();
         let profiles = self.costs[0].len();
         let process = |(pod, profiles): (usize, &Vec<Vec<f64>>)| {
@@ -82,7 +82,7 @@ impl SimulatedFleet {
             together,
             ..AggregatedProfileValue::default()
         };
-        ProfileSetCosts { name: format!("1.{}.0", self.version), reading: Some(reading), processes, filtered_out: 0.0 }
+        ComparisonSide { name: format!("1.{}.0", self.version), reading: Some(reading), processes, filtered_out: 0.0 }
     }
 
     /// Merges the profiles for whose pod and number `is_wanted` is true.
@@ -117,14 +117,14 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
         let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
         for slice in 0..TIME_SLICES_MAX {
             table.add_row(
-                TimeSliceOrProcess::Slice(side),
+                ComparisonRowScope::Slice(side),
                 &[fleet.merge(|_, at| at / step == slice).into()],
                 1_000_000,
             );
         }
         for fingerprint in sides[side].choose_representative_processes(&sides[1 - side]) {
             table.add_row(
-                TimeSliceOrProcess::Process(side),
+                ComparisonRowScope::Process(side),
                 &[fleet.merge(|pod, _| pod as u64 == fingerprint % 1000).into()],
                 0,
             );

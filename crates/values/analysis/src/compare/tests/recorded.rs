@@ -21,7 +21,7 @@ fn merge(runs: &[RecordedRun]) -> Tree {
 }
 
 /// Each run is a process that keeps one core busy.
-fn observe(side: usize, runs: &[RecordedRun]) -> ProfileSetCosts {
+fn observe(side: usize, runs: &[RecordedRun]) -> ComparisonSide {
     let process = |(at, run): (usize, &RecordedRun)| {
         let sum = run.iter().map(|it| it.1 as f64).sum();
         ProcessCost { fingerprint: (side * 1000 + at) as u64, cost: sum, sum, levels: vec![1.0] }
@@ -39,7 +39,7 @@ fn observe(side: usize, runs: &[RecordedRun]) -> ProfileSetCosts {
         together: 1.0,
         ..AggregatedProfileValue::default()
     };
-    ProfileSetCosts { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
+    ComparisonSide { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
 }
 
 /// Returns the comparisons for the same work and for the same load.
@@ -55,7 +55,7 @@ fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
     let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
     let sides = [0, 1].map(|side| observe(side, runs[side]));
     for (side, runs) in runs.into_iter().enumerate() {
-        runs.chunks(1).for_each(|run| table.add_row(TimeSliceOrProcess::Slice(side), &[merge(run).into()], 1000));
+        runs.chunks(1).for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000));
     }
     [false, true].map(|same_load| {
         compare_profile_sets(sides.each_ref(), &table, &subject, &ProfileComparisonOptions { same_load, ..OPTIONS })
@@ -144,7 +144,7 @@ fn a_slower_library_is_judged_at_its_caller() {
 fn the_garbage_collector_has_its_plain_name() {
     for found in compare_builds("go-base", "go-collector") {
         assert!(
-            found.blames_garbage_collection()
+            found.is_garbage_collection_regression()
                 && found.summary.contains("regression: (garbage collector) costs")
                 && found.summary.contains("; its largest part is runtime.gc"),
             "{}",
@@ -157,9 +157,9 @@ fn the_garbage_collector_has_its_plain_name() {
 fn more_requests_of_one_kind_are_a_doubt_unless_the_load_is_the_same() {
     for (language, handler) in LANGUAGES.into_iter().zip(["main.bindForms", "readStatement", "read_dates"]) {
         let [work, load] = compare_builds(&format!("{language}-base"), &format!("{language}-mix"));
-        let is_doubt = matches!(work.check_cost_growth_limit(BOUND), SlowdownCheckOutcome::InDoubt(doubt) if doubt.function.starts_with(handler));
+        let is_doubt = matches!(work.check_cost_growth_limit(BOUND), RegressionCheckOutcome::InDoubt(doubt) if doubt.function.starts_with(handler));
         assert!(is_doubt && work.summary.contains("more requests of this kind, or slower code"), "{}", work.summary);
-        assert!(matches!(load.check_cost_growth_limit(BOUND), SlowdownCheckOutcome::Slower(_)), "{}", load.summary);
+        assert!(matches!(load.check_cost_growth_limit(BOUND), RegressionCheckOutcome::Slower(_)), "{}", load.summary);
     }
 }
 
@@ -168,7 +168,7 @@ fn a_gate_says_what_the_noise_allows_and_how_many_runs_would_decide() {
     let runs = read_runs("go-base");
     let [_, found] = compare_runs([&runs[..6], &runs[6..12]]);
     let CostGrowthUpperBound { change, high, .. } = found.ceiling.unwrap();
-    assert_eq!(found.check_cost_growth_limit(high + 0.01), SlowdownCheckOutcome::NotSlower(high.max(0.0)));
+    assert_eq!(found.check_cost_growth_limit(high + 0.01), RegressionCheckOutcome::NotSlower(high.max(0.0)));
     let bound = ((high - change) / 3.0).max(change);
     let runs_needed = (6.0 * ((high - change) / bound).powi(2).max(2.0)).ceil();
     let text = found.describe_cost_growth_check(bound, str::to_owned);

@@ -165,7 +165,7 @@ fn under_the_same_load_the_total_counts_if_no_function_is_large() {
 #[test]
 fn a_run_that_takes_longer_costs_more() {
     // Both runs keep one core busy, but the second takes 20 s instead of 10 s.
-    let run = |seconds: i64| ProfileSetCosts {
+    let run = |seconds: i64| ComparisonSide {
         reading: Some(crate::reading::AggregatedProfileValue {
             sum: seconds * 1_000_000_000,
             profiles: 1,
@@ -175,7 +175,7 @@ fn a_run_that_takes_longer_costs_more() {
             ..Default::default()
         }),
         processes: vec![ProcessCost::default()],
-        ..ProfileSetCosts::default()
+        ..ComparisonSide::default()
     };
     let subject = ComparisonParameters {
         unit: "nanoseconds".to_owned(),
@@ -326,7 +326,7 @@ fn growth_with_an_objection_does_not_keep_a_gate_undecided() {
     let found = compare_fleets([&fleet(1, [0.4, 0.3, 0.3, 0.0]), &fleet(2, [0.2, 0.3, 0.3, 0.2])], &OPTIONS);
     assert_eq!(
         found.excused[0],
-        CostlierFunctionWithoutRegression { function: "store".to_owned(), objection: NonRegressionReason::Moved }
+        CostlierFunctionWithoutRegression { function: "store".to_owned(), objection: RegressionDismissalReason::Moved }
     );
     assert_eq!(
         found.check_cost_growth_limit(BOUND).name(),

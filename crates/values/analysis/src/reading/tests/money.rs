@@ -18,7 +18,7 @@ fn read_processes(processes: Vec<PushSummariesOfProcess>, seconds: i64) -> Aggre
         sample_labels: SampleLabelNames::default(),
     };
     AggregatedProfileValues::new(
-        vec![PushSummaries { processes, ..PushSummaries::new(steps.interval_for_summarising_pushes_ms()) }],
+        vec![PushSummaries { processes, ..PushSummaries::new(steps.push_summary_resolution_ms()) }],
         scope,
     )
 }
@@ -30,8 +30,9 @@ fn one_core(
     seconds: impl Iterator<Item = i64>,
     share: Option<f64>,
 ) -> PushSummariesOfProcess {
-    let mut summaries: Vec<ConsecutivePushesSummary> =
-        seconds.map(|at| ConsecutivePushesSummary::from_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
+    let mut summaries: Vec<ConsecutivePushesSummary> = seconds
+        .map(|at| ConsecutivePushesSummary::from_single_profile(START_MS + at * 1000, duration * 1_000_000_000))
+        .collect();
     merge_adjacent_summaries(&mut summaries, 60_000);
     let sums = (0..).zip(summaries.iter().map(|summary| summary.duration_ns)).collect();
     let annotation =

@@ -70,9 +70,9 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
         let (found, cores) = run(seed, false);
         let [one] = &found[..] else { return true };
         (&*one.function, one.onset.cause, one.is_still_present()) != ("shop.price1", cause, true)
-            || since_cell
-                .is_some_and(|cell| (one.since_ms - cell * PROCESS_COST_TIME_STEP_MS).abs() > PROCESS_COST_TIME_STEP_MS)
-            || (one.growth_and_summary(MeasuredResource::Cpu, 1.0).growth.additional_cost() / 1e9 / cores - 1.0).abs() > 0.3
+            || since_cell.is_some_and(|cell| (one.since_ms - cell * USAGE_INTERVAL_MS).abs() > USAGE_INTERVAL_MS)
+            || (one.estimate_impact(MeasuredResource::Cpu, 1.0).growth.excess_over_expected() / 1e9 / cores - 1.0).abs()
+                > 0.3
     });
     assert!(wrong.len() <= 1, "wrong with the seeds {wrong:?}: {:?}", run(wrong[0], false));
     assert_eq!(seeds_where(8, |seed| !run(seed, true).0.is_empty()), [0; 0], "false alarms");
@@ -157,15 +157,15 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
     let mut service = Service::new(1, false);
     story(&mut service);
     service.storage.profiles.retain(|profile| profile.cell < 100);
-    let total = service.storage.fleet(600.0).mean_cost_rate_including_pauses(TimeSpan::new(
-        80 * PROCESS_COST_TIME_STEP_MS,
-        100 * PROCESS_COST_TIME_STEP_MS,
-    ));
+    let total = service
+        .storage
+        .fleet(600.0)
+        .mean_cost_rate_including_pauses(TimeSpan::new(80 * USAGE_INTERVAL_MS, 100 * USAGE_INTERVAL_MS));
     let RegressionImpact { growth, summary: text } =
-        search(&service.storage, 100, Vec::new()).regressions[0].growth_and_summary(MeasuredResource::Cpu, total);
+        search(&service.storage, 100, Vec::new()).regressions[0].estimate_impact(MeasuredResource::Cpu, total);
     let cores = 11.0 * service.extra.range(80..100).map(|it| it.1).sum::<f64>() / 20.0;
     assert!(
-        (growth.additional_cost() / 1e9 / cores - 1.0).abs() < 0.3 && text.contains("once it runs everywhere"),
+        (growth.excess_over_expected() / 1e9 / cores - 1.0).abs() < 0.3 && text.contains("once it runs everywhere"),
         "{cores}: {text}"
     );
 }

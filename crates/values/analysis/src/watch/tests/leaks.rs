@@ -69,7 +69,7 @@ pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, ResourceLeak)> {
         let LeakVerdict::Leaks(leak) = plan.check_function_for_leak(&sums) else { return None };
         Some((function, *leak))
     };
-    plan.choose_leak_suspects(&probes).into_iter().filter_map(judge).collect()
+    plan.suspect_function_names(&probes).into_iter().filter_map(judge).collect()
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn release(old: &str, new: &str) -> (Rollout, Vec<String>) {
     let RegressionSearch { mut rollouts, regressions, .. } = search(&storage, cell, Vec::new());
     (
         rollouts.pop().unwrap(),
-        regressions.iter().map(|it| it.growth_and_summary(MeasuredResource::Cpu, 1.0).summary).collect(),
+        regressions.iter().map(|it| it.estimate_impact(MeasuredResource::Cpu, 1.0).summary).collect(),
     )
 }
 

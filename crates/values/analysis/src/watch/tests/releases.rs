@@ -58,7 +58,7 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
 /// Judges all versions, and looks for changes in all profiles.
 pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> RegressionSearch {
     let fleet = storage.fleet(600.0);
-    let span = TimeSpan::new(0, now_cell * PROCESS_COST_TIME_STEP_MS);
+    let span = TimeSpan::new(0, now_cell * USAGE_INTERVAL_MS);
     let due = fleet
         .processes
         .iter()
@@ -73,7 +73,7 @@ pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regressi
         regressions,
         rollouts: Vec::new(),
     };
-    search.search_all_environments(&fleet, &|part| storage.tree(part));
+    search.scan_service(&fleet, &|part| storage.tree(part));
     search
 }
 
@@ -133,7 +133,7 @@ fn regressions_are_led_by_their_function() {
 #[test]
 fn the_size_is_measured_and_goes_away_with_the_cost() {
     let lasting = lead(1, 6, 30_000.0, |stack, _, _| scale(stack, stack == TARGET, 2.0)).unwrap();
-    let growth = lasting.growth_and_summary(MeasuredResource::Cpu, 1.0).growth;
+    let growth = lasting.estimate_impact(MeasuredResource::Cpu, 1.0).growth;
     assert!(lasting.is_still_present() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
     let gone = lead(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0)).unwrap();
     assert!(!gone.is_still_present(), "{gone:?}");

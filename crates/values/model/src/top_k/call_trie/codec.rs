@@ -20,9 +20,9 @@ use crate::varint::put_varint;
 /// A 128-bit hash of an encoded call trie, which holds the paths of a call tree without values. Call tries with the same hash have the same
 /// paths and node ids in every process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct TrieId(pub [u8; 16]);
+pub struct CallTrieHash(pub [u8; 16]);
 
-impl TrieId {
+impl CallTrieHash {
     fn from_encoded(encoded: &[u8]) -> Self {
         Self(xxh3_128(encoded).to_le_bytes())
     }
@@ -30,19 +30,19 @@ impl TrieId {
 
 impl CallTrie {
     /// Returns the call trie's id. The first call encodes and hashes the trie, and later calls reuse the result.
-    pub fn id(&self) -> TrieId {
-        *self.id.get_or_init(|| TrieId::from_encoded(&self.write()))
+    pub fn id(&self) -> CallTrieHash {
+        *self.id.get_or_init(|| CallTrieHash::from_encoded(&self.write()))
     }
 
     /// Returns the call trie's id if it has already been computed.
-    pub(in crate::top_k) fn known_id(&self) -> Option<TrieId> {
+    pub(in crate::top_k) fn known_id(&self) -> Option<CallTrieHash> {
         self.id.get().copied()
     }
 
     /// Encodes the call trie in the format that [`decode`](Self::decode) reads.
     pub fn encode(&self) -> Vec<u8> {
         let bytes = self.write();
-        self.id.get_or_init(|| TrieId::from_encoded(&bytes));
+        self.id.get_or_init(|| CallTrieHash::from_encoded(&bytes));
         bytes
     }
 
@@ -101,6 +101,6 @@ impl CallTrie {
         }
         let trie = Self::from_preorder(parents, node_names, text, ends);
         let trie = trie.ok_or_else(|| reader.error("the nodes are not in preorder"))?;
-        Ok(Self { id: OnceLock::from(TrieId::from_encoded(bytes)), is_received: true, ..trie })
+        Ok(Self { id: OnceLock::from(CallTrieHash::from_encoded(bytes)), is_received: true, ..trie })
     }
 }

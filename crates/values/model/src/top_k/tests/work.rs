@@ -48,10 +48,7 @@ fn count_work(fleet: Fleet) -> usize {
         members[day % MEMBERS].push(PartialCallTree::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(ConditionsForSendingUnprunedTrees {
-        bytes_max: fleet.offer_bytes,
-        ..ConditionsForSendingUnprunedTrees::default()
-    });
+    let offer = Some(FullTreeTransferOptions { bytes_max: fleet.offer_bytes, ..FullTreeTransferOptions::default() });
     let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
@@ -60,15 +57,15 @@ fn count_work(fleet: Fleet) -> usize {
         for trees in &members {
             let mut own = CallTreeSet::new(HeaviestNodesRequest { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
-            let received = match own.prune_to_requested_nodes() {
-                PrunedTreeSet::Top(top) => vec![PartialCallTree::from(&top)],
-                PrunedTreeSet::Trees(trees, _) => trees,
-                PrunedTreeSet::Whole(_) => panic!("{fleet:?} was merged by name"),
+            let received = match own.into_response() {
+                CallTreeResponse::Top(top) => vec![PartialCallTree::from(&top)],
+                CallTreeResponse::Trees(trees, _) => trees,
+                CallTreeResponse::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
             sent += received.iter().map(PartialCallTree::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));
         }
-        match GlobalTopKTree::find([all], MAX_NODES, &demand) {
+        match GlobalTopKTree::from_server_results([all], MAX_NODES, &demand) {
             TopKSearchOutcome::Exact(top_k) => {
                 assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(MAX_NODES))), "{fleet:?}");
                 return VISITS.get() + sent;
