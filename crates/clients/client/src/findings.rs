@@ -28,8 +28,11 @@ pub struct FindingsRequest {
     pub limit: usize,
 }
 
+/// The name and the value of one parameter in a URL's query string. The value is not percent-encoded.
+pub type UrlParameter<'a> = (&'static str, &'a str);
+
 /// Returns the URL parameters that open a finding's evidence in the web UI.
-pub fn evidence_link_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
+pub fn evidence_link_parameters(finding: &Finding) -> [UrlParameter<'_>; 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
 

@@ -130,8 +130,12 @@ pub fn total_share_of_root(row: &CallerOrCalleeRow, rows_in_preorder: &[CallerOr
 }
 
 /// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root
-/// is less than `share_min`. A tree without cost has no rows.
-pub fn prune_call_tree(tree: &[CallerOrCalleeRow], depth_max: usize, share_min: f64) -> Vec<&CallerOrCalleeRow> {
+/// is less than `fraction_of_root_min`. A tree without cost has no rows.
+pub fn prune_call_tree(
+    rows_in_preorder: &[CallerOrCalleeRow],
+    depth_max: usize,
+    fraction_of_root_min: f64,
+) -> Vec<&CallerOrCalleeRow> {
     // Tolerance for floating-point rounding, so that a row with exactly the minimum share is kept.
     const SLACK: f64 = 1e-12;
     let mut omitted_at = None;
@@ -141,12 +145,12 @@ pub fn prune_call_tree(tree: &[CallerOrCalleeRow], depth_max: usize, share_min: 
         }
         let is_within = match row.depth {
             0 => row.total.value != 0.0,
-            depth => depth <= depth_max && total_share_of_root(row, tree) + SLACK >= share_min,
+            depth => depth <= depth_max && total_share_of_root(row, rows_in_preorder) + SLACK >= fraction_of_root_min,
         };
         omitted_at = (!is_within).then_some(row.depth);
         is_within
     };
-    tree.iter().filter(is_within).collect()
+    rows_in_preorder.iter().filter(is_within).collect()
 }
 
 #[cfg(test)]

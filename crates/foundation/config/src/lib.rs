@@ -41,6 +41,7 @@ pub use relabel::BuiltInRelabelRulesPosition;
 pub use secret::{Secret, mask_url_credentials};
 pub use section::ConfigSection;
 pub use tenant_limits::EffectiveLimit;
+pub use tenant_limits::LimitShortName;
 pub use tenant_limits::TenantLimits;
 pub use text_file::{read_text, trim_blank_lines};
 pub use values::ConfiguredValues;

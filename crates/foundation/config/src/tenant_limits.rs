@@ -80,6 +80,9 @@ fn set_limit(limits: &Limits, name: &str, text: &str) -> Result<Limits, ConfigEr
     Limits::load_over(limits.clone(), &mut values)
 }
 
+/// The short name of a limit, such as `max_profile_size_bytes`.
+pub type LimitShortName = &'static str;
+
 impl TenantLimits {
     /// The names of the limits that decide how long profiles are kept.
     pub const RETENTION_LIMIT_NAMES: [&str; 2] = ["retention_period", "hourly_retention_period"];
@@ -120,7 +123,7 @@ impl TenantLimits {
         &self,
         limit_name: &str,
         new_value: Option<&str>,
-    ) -> Result<&'static str, String> {
+    ) -> Result<LimitShortName, String> {
         let Some(spec) = NO_VALUES.spec_of(limit_name) else {
             let near = crate::find_most_similar(limit_name, NO_VALUES.key_specs().iter().map(|spec| spec.field));
             return Err(format!(

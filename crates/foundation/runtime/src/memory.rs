@@ -35,6 +35,13 @@ struct Monitor {
     is_high: AtomicBool,
 }
 
+/// The process uses more memory than its limit allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemoryLimitExceeded {
+    /// The memory limit of the process.
+    pub limit_bytes: u64,
+}
+
 impl MemoryPressure {
     /// Creates an instance that never reports memory pressure.
     pub fn disabled() -> Self {
@@ -67,19 +74,19 @@ impl MemoryPressure {
         Some(max.saturating_sub(resident()?))
     }
 
-    /// Checks whether the process is above its memory limit. Returns the limit in bytes if it is, and otherwise `None`.
+    /// Checks whether the process is above its memory limit. Fails if it is.
     ///
     /// `bytes_to_allocate`, the size of the caller's next allocation, only decides when to measure again. Measuring takes a few
     /// microseconds, so while the process is below the limit, it is done once per 1 MiB of such allocations.
-    pub fn limit_bytes_if_exceeded(&self, bytes_to_allocate: u64) -> Option<u64> {
-        let Monitor { max, resident, requested, is_high } = self.0.as_deref()?;
+    pub fn limit_bytes_if_exceeded(&self, bytes_to_allocate: u64) -> Result<(), MemoryLimitExceeded> {
+        let Some(Monitor { max, resident, requested, is_high }) = self.0.as_deref() else { return Ok(()) };
         let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate)
             >= MEASURE_EVERY_BYTES;
         if due || is_high.load(Ordering::Relaxed) {
             requested.store(0, Ordering::Relaxed);
             is_high.store(resident().is_some_and(|resident| resident > *max), Ordering::Relaxed);
         }
-        is_high.load(Ordering::Relaxed).then_some(*max)
+        if is_high.load(Ordering::Relaxed) { Err(MemoryLimitExceeded { limit_bytes: *max }) } else { Ok(()) }
     }
 }
 
@@ -99,12 +106,12 @@ mod tests {
         let seen = Arc::clone(&resident);
         let pressure = MemoryPressure::with_limit_and_usage_probe(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
-        assert_eq!(pressure.limit_bytes_if_exceeded(1), None, "not looked at yet");
-        assert_eq!(pressure.limit_bytes_if_exceeded(MEASURE_EVERY_BYTES), Some(100));
-        assert_eq!(pressure.limit_bytes_if_exceeded(1), Some(100));
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), Ok(()), "not looked at yet");
+        assert_eq!(pressure.limit_bytes_if_exceeded(MEASURE_EVERY_BYTES), Err(MemoryLimitExceeded { limit_bytes: 100 }));
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), Err(MemoryLimitExceeded { limit_bytes: 100 }));
         resident.store(99, Ordering::Relaxed);
-        assert_eq!(pressure.limit_bytes_if_exceeded(1), None, "looked at each time while it is high");
-        assert_eq!(MemoryPressure::disabled().limit_bytes_if_exceeded(u64::MAX), None);
+        assert_eq!(pressure.limit_bytes_if_exceeded(1), Ok(()), "looked at each time while it is high");
+        assert_eq!(MemoryPressure::disabled().limit_bytes_if_exceeded(u64::MAX), Ok(()));
     }
 
     #[test]

@@ -103,12 +103,12 @@ pub struct MemoryReservation {
     bytes: u64,
 }
 
-/// Runs a query within the budget of the process, if one is installed. `start_query` is called again if the query was cancelled to free
+/// Runs a query within the budget of the process, if one is installed. `start_attempt` is called again if the query was cancelled to free
 /// memory.
-pub async fn run_within_memory_budget<F: Future>(start_query: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
+pub async fn run_within_memory_budget<F: Future>(start_attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
     match PROCESS_BUDGET.get() {
-        Some(budget) => budget.run_query(start_query).await,
-        None => Ok(start_query().await),
+        Some(budget) => budget.run_query(start_attempt).await,
+        None => Ok(start_attempt().await),
     }
 }
 
@@ -150,19 +150,19 @@ impl QueryMemoryBudget {
     /// calls an ingester in the same process.
     pub async fn run_query<F: Future>(
         self: &Arc<Self>,
-        start_query: impl Fn() -> F,
+        start_attempt: impl Fn() -> F,
     ) -> Result<F::Output, QueryTooLarge> {
         if QueryMemoryAccount::current().0.is_some() {
-            return Ok(start_query().await);
+            return Ok(start_attempt().await);
         }
-        if let Some(output) = self.attempt(false, &start_query).await {
+        if let Some(output) = self.attempt(false, &start_attempt).await {
             return Ok(output);
         }
         let _alone = self.restart_lock.lock().await;
         for _ in 1..ATTEMPTS_MAX {
             self.restarts.fetch_add(1, Ordering::Relaxed);
             self.until_quiet().await;
-            if let Some(output) = self.attempt(true, &start_query).await {
+            if let Some(output) = self.attempt(true, &start_attempt).await {
                 return Ok(output);
             }
             // The query ran out of memory again. `until_quiet` returns true if the other running queries hold little memory. They are then

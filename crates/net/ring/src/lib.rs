@@ -40,13 +40,14 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
+pub use etcd::WinningClaimant;
 pub use etcd::{EtcdMemberStore, EtcdNameClaims, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,
     PublishedMemberState, RING_TOKENS_PER_MEMBER_MAX,
 };
-pub use membership::ReadOnlySinceMs;
+pub use membership::IngesterReadOnlyStatus;
 pub use membership::{MemberIdentity, Membership};
 pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};

@@ -25,8 +25,12 @@ use crate::view::View;
 const ROUNDS_MAX: u32 = 200;
 const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 
-/// The Unix time in milliseconds at which a member became read-only, or `None` if the member accepts pushes.
-pub type ReadOnlySinceMs = Option<i64>;
+/// Whether an ingester is in read-only mode, in which it answers queries but refuses pushes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IngesterReadOnlyStatus {
+    /// The Unix time in milliseconds at which the ingester became read-only, or `None` if it is not read-only.
+    pub since_ms: Option<i64>,
+}
 
 /// The identity under which this process registers.
 #[derive(Clone, Debug)]
@@ -122,17 +126,17 @@ impl Membership {
         self.registrar.update(|own| own.announcement.clone_from(state)).await
     }
 
-    /// Stops or resumes accepting pushes. Returns the Unix time in milliseconds at which this member became read-only, or `None` if it
-    /// accepts pushes. A repeated call does not change that time.
+    /// Stops or resumes accepting pushes. Returns the new status. A repeated call does not change the time at which this member became
+    /// read-only.
     #[boxed]
-    pub async fn set_read_only(&self, read_only: bool) -> Result<ReadOnlySinceMs, RingError> {
+    pub async fn set_read_only(&self, read_only: bool) -> Result<IngesterReadOnlyStatus, RingError> {
         let now = self.registrar.now_ms();
         self.registrar
             .update(|own| {
                 own.read_only_since_ms = if read_only { own.read_only_since_ms.or(Some(now)) } else { None };
             })
             .await?;
-        Ok(self.registrar.own.lock().await.read_only_since_ms)
+        Ok(IngesterReadOnlyStatus { since_ms: self.registrar.own.lock().await.read_only_since_ms })
     }
 
     /// Removes this process from the ring. If the removal fails, the process stays in the member list and is shown as down.

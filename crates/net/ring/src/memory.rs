@@ -58,11 +58,11 @@ impl InMemoryMemberStore {
         Self::default()
     }
 
-    /// Starts a simulated outage if `down` is true, and ends it otherwise. All open streams of changes (watches) end, and all calls fail
-    /// during the outage.
-    pub fn simulate_outage(&self, down: bool) {
+    /// Starts a simulated outage if `is_outage_active` is true, and ends it otherwise. All open streams of changes (watches) end, and
+    /// all calls fail during the outage.
+    pub fn simulate_outage(&self, is_outage_active: bool) {
         self.edit(|keys| {
-            keys.down = down;
+            keys.down = is_outage_active;
             keys.generation += 1;
         });
     }

@@ -25,8 +25,8 @@ pub struct MemberStatus {
 impl MemberStatus {
     /// Creates the status of a member. [`RingSnapshot::new`] later checks whether the member's release is new enough to read the cluster's
     /// catalogs.
-    pub fn new(member: Arc<ClusterMemberRecord>, healthy: bool, is_recovery_requested: bool) -> Self {
-        Self { member, healthy, forget: is_recovery_requested, is_outdated: false }
+    pub fn new(member: Arc<ClusterMemberRecord>, healthy: bool, operator_requested_log_recovery: bool) -> Self {
+        Self { member, healthy, forget: operator_requested_log_recovery, is_outdated: false }
     }
 
     /// Whether the member can be given work: it is alive and `ACTIVE`, and its release is new enough to read the cluster's catalogs.

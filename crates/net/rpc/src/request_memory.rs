@@ -185,8 +185,8 @@ impl Share {
         if own > *max {
             return Err(Refusal::TooLarge { max: *max });
         }
-        if let Some(max) = pressure.limit_bytes_if_exceeded(bytes as u64) {
-            return Err(Refusal::Pressure { max });
+        if let Err(exceeded) = pressure.limit_bytes_if_exceeded(bytes as u64) {
+            return Err(Refusal::Pressure { max: exceeded.limit_bytes });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);
         used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).map_err(|_| Refusal::NoRoom { max: *max })?;

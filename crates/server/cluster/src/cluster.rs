@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, RingRegistrar};
-use flamelake_ring::ReadOnlySinceMs;
+use flamelake_ring::IngesterReadOnlyStatus;
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, MemberLifecycleState, Ring, RingError, RingHandle};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
@@ -195,9 +195,10 @@ impl Cluster {
         self.admission.read_only_since_ms()
     }
 
-    /// Switches the ingester's read-only mode on or off. Returns when the mode began, in Unix milliseconds, or `None` if it is now off.
-    pub async fn set_read_only(&self, read_only: bool) -> Result<ReadOnlySinceMs, RingError> {
-        self.registration.set_read_only(read_only).await
+    /// Switches the ingester's read-only mode on or off. Returns the new status.
+    pub async fn set_read_only(&self, read_only: bool) -> Result<IngesterReadOnlyStatus, RingError> {
+        let since_ms = self.registration.set_read_only(read_only).await?;
+        Ok(IngesterReadOnlyStatus { since_ms })
     }
 
     /// Leaves the ring during shutdown if `should_leave_ring_at_shutdown` is true. Otherwise the process stays a member. This is the last

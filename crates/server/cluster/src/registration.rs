@@ -90,7 +90,7 @@ impl Registration {
     pub(crate) async fn set_read_only(&self, read_only: bool) -> Result<Option<i64>, RingError> {
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return Ok(None) };
-        let since = membership.set_read_only(read_only).await?;
+        let since = membership.set_read_only(read_only).await?.since_ms;
         self.admission.set_read_only(since);
         Ok(since)
     }

@@ -101,16 +101,16 @@ async fn read_only_since(State(control): State<IngesterControl>) -> Result<Respo
 /// Stops new pushes to the ingester, which still answers queries.
 async fn make_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    Ok(timestamp_response(
-        control.cluster.set_read_only(true).await.map_err(|error| StatusError::from_error_with_code(&error))?,
-    ))
+    let status =
+        control.cluster.set_read_only(true).await.map_err(|error| StatusError::from_error_with_code(&error))?;
+    Ok(timestamp_response(status.since_ms))
 }
 
 async fn clear_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    Ok(timestamp_response(
-        control.cluster.set_read_only(false).await.map_err(|error| StatusError::from_error_with_code(&error))?,
-    ))
+    let status =
+        control.cluster.set_read_only(false).await.map_err(|error| StatusError::from_error_with_code(&error))?;
+    Ok(timestamp_response(status.since_ms))
 }
 
 fn timestamp_response(ms: Option<i64>) -> Response {

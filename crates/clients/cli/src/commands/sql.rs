@@ -6,6 +6,7 @@ mod cells;
 mod duckdb;
 
 pub use arguments::SqlCommandArguments;
+pub use arguments::SqlInvocation;
 pub use duckdb::DuckDbInstallation;
 
 /// The help text of `flamelake sql --help`.

@@ -37,9 +37,11 @@ pub struct ProfileToAppend {
 
 impl AppendRequest {
     /// Creates a request from encoded profiles. All get the shard key 0, so they are not spread over several ingesters.
-    pub fn new(tenant: TenantId, frames: Vec<Bytes>) -> Self {
-        let frames =
-            frames.into_iter().map(|encoded| ProfileToAppend { encoded, shard_key: 0, decoded: None }).collect();
+    pub fn new(tenant: TenantId, encoded_profiles: Vec<Bytes>) -> Self {
+        let frames = encoded_profiles
+            .into_iter()
+            .map(|encoded| ProfileToAppend { encoded, shard_key: 0, decoded: None })
+            .collect();
         Self { tenant, frames }
     }
 }
@@ -195,7 +197,7 @@ pub trait IngesterDiscoveryForDeletes: Send + Sync {
 
 /// The only ingester of a server that runs without a ring.
 #[derive(Debug)]
-pub struct StandaloneIngester<T: ?Sized>(pub NamedMemberClient<T>);
+pub struct StandaloneIngester<Api: ?Sized>(pub NamedMemberClient<Api>);
 
 #[async_trait]
 impl QueryIngesterLocator for StandaloneIngester<dyn IngesterQueryApi> {

@@ -19,11 +19,11 @@ pub enum ClusterBroadcastTopic {
 
 /// One cluster member's response to a broadcast request.
 #[derive(Debug)]
-pub struct MemberResponse<A> {
+pub struct MemberResponse<Body> {
     /// The name of the member.
     pub member: String,
     /// The decoded response, or the reason why the request to this member failed.
-    pub result: Result<A, StatusError>,
+    pub result: Result<Body, StatusError>,
 }
 
 /// Answers the requests of one topic.
@@ -46,11 +46,11 @@ pub trait Broadcaster: Send + Sync {
 
 impl dyn Broadcaster {
     /// Like [`Broadcaster::ask_in_json`], but serialises the request and deserialises the responses.
-    pub async fn broadcast<A: DeserializeOwned>(
+    pub async fn broadcast<Body: DeserializeOwned>(
         &self,
         topic: ClusterBroadcastTopic,
         request: &impl Serialize,
-    ) -> Vec<MemberResponse<A>> {
+    ) -> Vec<MemberResponse<Body>> {
         let answers = self.ask_in_json(topic, encode_cluster_message_as_json(request)).await;
         answers
             .into_iter()

@@ -3,20 +3,20 @@
 use std::sync::Arc;
 
 /// A handle for calling one process of the cluster, such as an ingester, together with that process's name.
-pub struct NamedMemberClient<T: ?Sized> {
+pub struct NamedMemberClient<Api: ?Sized> {
     /// The instance id of the process.
     pub name: String,
     /// The handle through which the process is called.
-    pub api: Arc<T>,
+    pub api: Arc<Api>,
 }
 
-impl<T: ?Sized> Clone for NamedMemberClient<T> {
+impl<Api: ?Sized> Clone for NamedMemberClient<Api> {
     fn clone(&self) -> Self {
         Self { name: self.name.clone(), api: Arc::clone(&self.api) }
     }
 }
 
-impl<T: ?Sized> std::fmt::Debug for NamedMemberClient<T> {
+impl<Api: ?Sized> std::fmt::Debug for NamedMemberClient<Api> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Member({})", self.name)
     }

@@ -97,12 +97,12 @@ impl UsageMeter {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }
 
-    /// Adds these usage counters to `totals`, for one tenant or, if `only_tenant` is `None`, for all.
-    pub fn add_to_daily_usage(&self, totals: &mut BTreeMap<UnixDay, DailyUsage>, only_tenant: Option<&str>) {
+    /// Adds these usage counters to `destination`, for one tenant or, if `only_tenant` is `None`, for all.
+    pub fn add_to_daily_usage(&self, destination: &mut BTreeMap<UnixDay, DailyUsage>, only_tenant: Option<&str>) {
         self.days
             .lock()
             .iter()
-            .for_each(|(day, (own, _))| totals.entry(*day).or_default().add_counters_from(own, only_tenant));
+            .for_each(|(day, (own, _))| destination.entry(*day).or_default().add_counters_from(own, only_tenant));
     }
 
     /// The size of a tenant's blocks, as a compactor last reported it. Sizes are reported only for tenants with a storage limit.
@@ -111,9 +111,9 @@ impl UsageMeter {
     }
 
     /// Records the latest size of each tenant's blocks, by tenant name.
-    pub fn record_stored_bytes(&self, sizes: &BTreeMap<String, u64>) {
+    pub fn record_stored_bytes(&self, latest_bytes_by_tenant: &BTreeMap<String, u64>) {
         let of_life = |(name, bytes): (&String, &u64)| Some((self.lives.current(&TenantId::parse(name).ok()?), *bytes));
-        self.stored_bytes.lock().extend(sizes.iter().filter_map(of_life));
+        self.stored_bytes.lock().extend(latest_bytes_by_tenant.iter().filter_map(of_life));
     }
 }
 

@@ -82,8 +82,8 @@ async fn members_join_change_and_leave() {
     );
     a.set_state(MemberLifecycleState::Active).await.unwrap();
     cluster.until(|snapshot| snapshot.count_usable_members(ClusterRole::Ingester) == 2).await;
-    let since = b.set_read_only(true).await.unwrap();
-    assert!(since.is_some() && b.set_read_only(true).await.unwrap() == since);
+    let status = b.set_read_only(true).await.unwrap();
+    assert!(status.since_ms.is_some() && b.set_read_only(true).await.unwrap() == status);
     let one =
         cluster.until(|snapshot| snapshot.ingesters_for_ring_position(crate::HashRingPosition(1), 9).len() == 1).await;
     assert_eq!((one.member_list_version(), one.count_usable_members(ClusterRole::StoreGateway)), (2, 2));

@@ -29,13 +29,21 @@ pub struct SqlCommandArguments {
     pub flags: Vec<String>,
 }
 
+/// What the command line of `flamelake sql` asks for.
+#[derive(Clone, Debug)]
+pub enum SqlInvocation {
+    /// Run the command with these arguments.
+    Run(SqlCommandArguments),
+    /// Print the help text.
+    ShowHelp,
+}
+
 impl SqlCommandArguments {
-    /// Parses the arguments, using `server_config_keys` to recognise which server flags take a value. Returns `None` if the user asked for
-    /// help.
+    /// Parses the arguments, using `known_server_flags` to recognise which server flags take a value.
     pub fn parse_unless_help(
         arguments: &[String],
-        server_config_keys: &[ConfigKeySpec],
-    ) -> anyhow::Result<Option<Self>> {
+        known_server_flags: &[ConfigKeySpec],
+    ) -> anyhow::Result<SqlInvocation> {
         let mut all = Self {
             statement: None,
             tenant: TenantId::anonymous(),
@@ -64,7 +72,7 @@ impl SqlCommandArguments {
             let time =
                 |text: &str| time::parse_time_ms(text, now_ms).map_err(|error| anyhow::anyhow!("--{name}: {error}"));
             match name.as_str() {
-                "help" | "h" => return Ok(None),
+                "help" | "h" => return Ok(SqlInvocation::ShowHelp),
                 "print" => all.print = true,
                 "tenant" => all.tenant = TenantId::parse(&value()?).context("--tenant")?,
                 "output" => all.output = output(&value()?)?,
@@ -73,7 +81,7 @@ impl SqlCommandArguments {
                 "until" => all.until_ms = Some(time(&value()?)?),
                 _ => {
                     all.flags.push(argument.clone());
-                    let spec = server_config_keys
+                    let spec = known_server_flags
                         .iter()
                         .find(|spec| normalise_key(spec.key) == name || spec.aliases.contains(&name));
                     let stands_alone = spec.is_some_and(|spec| spec.kind == "bool");
@@ -83,7 +91,7 @@ impl SqlCommandArguments {
                 }
             }
         }
-        Ok(Some(all))
+        Ok(SqlInvocation::Run(all))
     }
 }
 
@@ -111,10 +119,11 @@ mod tests {
 
     fn parse(words: &[&str]) -> anyhow::Result<Option<SqlCommandArguments>> {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
-        SqlCommandArguments::parse_unless_help(
-            &words,
-            &[key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")],
-        )
+        let server_flags = [key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")];
+        Ok(match SqlCommandArguments::parse_unless_help(&words, &server_flags)? {
+            SqlInvocation::Run(arguments) => Some(arguments),
+            SqlInvocation::ShowHelp => None,
+        })
     }
 
     #[test]
