@@ -60,5 +60,6 @@ pub use store::{
     LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreRevision,
     MemberStoreSnapshot, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
+pub use token_ring::MemberIndex;
 pub use token_ring::TokenRing;
 pub use tokens::choose_ring_tokens;

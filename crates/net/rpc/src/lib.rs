@@ -51,6 +51,7 @@ pub use http_error::HttpError;
 pub use metrics::ServerMetrics;
 pub use request_memory::{RequestMemoryAccount, RequestMemoryPool};
 pub use request_path::PathPrefix;
+pub use router::MethodDeclaration;
 pub use router::{MethodIdempotence, RpcRouter};
 pub use rpc_error::RpcError;
 pub use server::{Server, ServerError};

@@ -210,9 +210,9 @@ pub async fn with_deadline<T>(
 }
 
 /// Whether the call certainly never left this process, because no connection could be established.
-pub fn was_never_sent(status: &Status) -> bool {
+pub fn was_never_sent(call_error: &Status) -> bool {
     use std::io::ErrorKind as Kind;
-    let mut cause = std::error::Error::source(status);
+    let mut cause = std::error::Error::source(call_error);
     while let Some(error) = cause {
         if let Some(io) = error.downcast_ref::<std::io::Error>() {
             let kinds =

@@ -26,6 +26,15 @@ pub enum MethodIdempotence {
     No,
 }
 
+/// A method of the public API, which this server may or may not serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MethodDeclaration {
+    /// The path of the method, such as `/querier.v1.QuerierService/LabelNames`.
+    pub path: &'static str,
+    /// Whether the method has no side effects.
+    pub is_idempotent: bool,
+}
+
 pub(crate) type Handler =
     Arc<dyn Fn(RequestContext, Bytes, Codec) -> BoxFuture<'static, Result<(Bytes, HeaderMap), RpcError>> + Send + Sync>;
 
@@ -70,7 +79,7 @@ impl RpcRouter {
     pub fn with_unary_method<Req, Resp, F, Fut>(
         self,
         path: &'static str,
-        idempotent: MethodIdempotence,
+        idempotence: MethodIdempotence,
         handler: F,
     ) -> Self
     where
@@ -79,7 +88,7 @@ impl RpcRouter {
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, StatusError>> + Send + 'static,
     {
-        self.with_unary_method_returning_headers(path, idempotent, move |context, request| {
+        self.with_unary_method_returning_headers(path, idempotence, move |context, request| {
             handler(context, request).map_ok(ResponseWithHeaders::from)
         })
     }
@@ -88,7 +97,7 @@ impl RpcRouter {
     pub fn with_unary_method_returning_headers<Req, Resp, F, Fut>(
         self,
         path: &'static str,
-        idempotent: MethodIdempotence,
+        idempotence: MethodIdempotence,
         handler: F,
     ) -> Self
     where
@@ -97,15 +106,15 @@ impl RpcRouter {
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<ResponseWithHeaders<Resp>, StatusError>> + Send + 'static,
     {
-        let idempotent = idempotent == MethodIdempotence::Yes;
+        let idempotent = idempotence == MethodIdempotence::Yes;
         self.add(path, Route { handler: Some(erase(idempotent, handler)), idempotent, wants_tenant: true })
     }
 
-    /// Adds a query method whose handler returns encoded protobuf. `to_json` converts those bytes for clients that use JSON.
+    /// Adds a query method whose handler returns encoded protobuf. `protobuf_to_json` converts those bytes for clients that use JSON.
     pub fn with_pre_encoded_method<Req, F, Fut>(
         self,
         path: &'static str,
-        to_json: fn(&[u8]) -> Result<Vec<u8>, StatusError>,
+        protobuf_to_json: fn(&[u8]) -> Result<Vec<u8>, StatusError>,
         handler: F,
     ) -> Self
     where
@@ -118,7 +127,7 @@ impl RpcRouter {
             let encode = async move {
                 let ResponseWithHeaders { message, headers } = reply?.await?;
                 leave_async_thread().await;
-                Ok((if codec == Codec::Json { to_json(&message)? } else { message }.into(), headers))
+                Ok((if codec == Codec::Json { protobuf_to_json(&message)? } else { message }.into(), headers))
             };
             encode.boxed()
         };
@@ -129,7 +138,7 @@ impl RpcRouter {
     pub fn with_unary_method_without_tenant<Req, Resp, F, Fut>(
         self,
         path: &'static str,
-        idempotent: MethodIdempotence,
+        idempotence: MethodIdempotence,
         handler: F,
     ) -> Self
     where
@@ -141,7 +150,7 @@ impl RpcRouter {
         let handler = erase(false, move |context, request| handler(context, request).map_ok(ResponseWithHeaders::from));
         self.add(
             path,
-            Route { handler: Some(handler), idempotent: idempotent == MethodIdempotence::Yes, wants_tenant: false },
+            Route { handler: Some(handler), idempotent: idempotence == MethodIdempotence::Yes, wants_tenant: false },
         )
     }
 
@@ -158,13 +167,9 @@ impl RpcRouter {
         self.add(path, Route { handler: Some(handler), idempotent: false, wants_tenant: true })
     }
 
-    /// Declares the paths of the public API, each with a flag that is true if the method has no side effects. A declared path without a
-    /// handler responds with `unimplemented`.
-    pub fn with_unimplemented_fallbacks(
-        mut self,
-        paths_with_idempotence: impl IntoIterator<Item = (&'static str, bool)>,
-    ) -> Self {
-        for (path, idempotent) in paths_with_idempotence {
+    /// Declares the methods of the public API. A declared method without a handler responds with `unimplemented`.
+    pub fn with_unimplemented_fallbacks(mut self, methods: impl IntoIterator<Item = MethodDeclaration>) -> Self {
+        for MethodDeclaration { path, is_idempotent: idempotent } in methods {
             self.routes.entry(path).or_insert(Route { handler: None, idempotent, wants_tenant: false });
         }
         self
@@ -189,7 +194,7 @@ impl RpcRouter {
         self.header_checks.extend(other.header_checks);
         other.routes.into_iter().fold(self, |router, (path, route)| match route.handler {
             Some(_) => router.add(path, route),
-            None => router.with_unimplemented_fallbacks([(path, route.idempotent)]),
+            None => router.with_unimplemented_fallbacks([MethodDeclaration { path, is_idempotent: route.idempotent }]),
         })
     }
 

@@ -25,6 +25,7 @@ use flamelake_wire::deletes::DeleteRequestStatus;
 use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
+pub use self::block_rewrite::BlockAfterDelete;
 pub use self::block_rewrite::BlockRewrite;
 pub use self::http::delete_api_routes;
 use self::objects::{DeleteFolder, Rewritten};

@@ -39,6 +39,7 @@ mod metrics;
 
 pub use compact::{CommittedMergeCount, MergeOutcome};
 pub use config::CompactorConfig;
+pub use delete::BlockAfterDelete;
 pub use delete::{BlockRewrite, DeleteRequest, delete_api_routes};
 pub use delete::{DeleteRoundScope, PendingDeleteCount};
 pub use error::{MergeError, ProfileDeletionError};

@@ -61,12 +61,12 @@ struct Reports {
 
 /// Returns the routes for the reports on discarded profiles, costs and cardinality. The tools of `/mcp` call them too, to explain why they
 /// find no profiles.
-pub fn push_statistics_routes(distributors: Arc<dyn Broadcaster>, tenancy: TenancyMode, clock: SharedClock) -> Router {
+pub fn push_statistics_routes(broadcaster: Arc<dyn Broadcaster>, tenancy: TenancyMode, clock: SharedClock) -> Router {
     Router::new()
         .route("/api/v1/discarded", get(discarded))
         .route("/api/v1/costs", get(costs))
         .route("/api/v1/cardinality", get(cardinality))
-        .with_state(Reports { members: distributors, tenancy, clock })
+        .with_state(Reports { members: broadcaster, tenancy, clock })
 }
 
 impl Reports {

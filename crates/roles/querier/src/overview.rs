@@ -8,7 +8,7 @@ mod empty;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_analysis::finding::{Finding, FindingKind, Release};
+use flamelake_analysis::finding::{Finding, FindingKind, FindingsOverview};
 use flamelake_analysis::overview::level::SeriesBaseline;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
@@ -35,11 +35,8 @@ const SHARE_MIN: f64 = 0.001;
 
 /// A callback that takes a list of tenants and a service name. It returns the unresolved findings of that service, such as regressions and
 /// leaks, and its newest releases.
-pub type ServiceFindingsCallback = Arc<
-    dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<(Vec<Finding>, Vec<Release>), StatusError>>
-        + Send
-        + Sync,
->;
+pub type ServiceFindingsCallback =
+    Arc<dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<FindingsOverview, StatusError>> + Send + Sync>;
 
 /// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
 struct Section {
@@ -72,7 +69,10 @@ impl Querier {
             )
         })?;
         match findings(caller.tenants.clone(), overview.service.clone()).await {
-            Ok(found) => (overview.findings, overview.releases) = found,
+            Ok(found) => {
+                overview.findings = found.open_findings;
+                overview.releases = found.newest_releases;
+            }
             Err(error) => {
                 let text = format!("The findings could not be read: {}.", error.message);
                 overview.notes.push(QueryResultCaveat::new("findings_left_out", text));

@@ -235,10 +235,12 @@ impl Cluster {
 
     /// Writes the ingester's rows to blocks, closes its write-ahead log, and leaves the cluster. It then waits for `query_drain_time`, so
     /// that running queries can finish.
-    ///
-    /// Returns `false` on failure. The process then stays a member, and its log is read at its next start or by another ingester.
     #[boxed]
-    pub async fn try_leave_ring(&self, ingester_to_flush: Option<&Arc<Ingester>>, query_drain_time: Duration) -> bool {
+    pub async fn try_leave_ring(
+        &self,
+        ingester_to_flush: Option<&Arc<Ingester>>,
+        query_drain_time: Duration,
+    ) -> LeaveRingOutcome {
         if let Some(ingester) = ingester_to_flush
             && !run_with_timeout(
                 &self.clock,
@@ -248,17 +250,18 @@ impl Cluster {
             )
             .await
         {
-            return false;
+            return LeaveRingOutcome::StillMember;
         }
         if self.config.is_alone {
-            return true;
+            return LeaveRingOutcome::Left;
         }
         let left =
             run_with_timeout(&self.clock, "leave the ring", RING_UPDATE_TIMEOUT, self.registration.leave()).await;
-        if left {
-            self.clock.sleep(query_drain_time).await;
+        if !left {
+            return LeaveRingOutcome::StillMember;
         }
-        left
+        self.clock.sleep(query_drain_time).await;
+        LeaveRingOutcome::Left
     }
 
     /// Revokes this process's etcd lease if it is still a member, so that the other members see that it is not running. This is the last
@@ -272,6 +275,16 @@ impl Cluster {
         )
         .await;
     }
+}
+
+/// The result of [`Cluster::try_leave_ring`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaveRingOutcome {
+    /// The ingester's rows, if any, are in blocks, and the process has left the cluster or runs without one.
+    Left,
+    /// Writing the blocks or updating the ring failed. The process stays a member, and its write-ahead log is read at its next start or by
+    /// another ingester.
+    StillMember,
 }
 
 /// Runs `work` with a timeout, and logs a warning if it fails. Returns whether it succeeded.

@@ -18,6 +18,7 @@ mod grpc;
 mod member_rpc;
 mod inquiries;
 
+pub use cluster::LeaveRingOutcome;
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
 pub use grpc::GrpcMemberConnector;
 pub use inquiries::ClusterRequestBroadcaster;

@@ -119,8 +119,8 @@ impl RingMembers {
     }
 
     /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
-    pub fn announce_stored_format_version(&self, format_version: u32) {
-        self.announcements.raise_format(format_version);
+    pub fn announce_stored_format_version(&self, catalog_format_version: u32) {
+        self.announcements.raise_format(catalog_format_version);
     }
 
     /// Closes the connections to processes that are no longer members.

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_cluster::Cluster;
+use flamelake_cluster::LeaveRingOutcome;
 use flamelake_ingester::Ingester;
 use flamelake_model::StatusError;
 use flamelake_rpc::{HttpError, RouterBuilder};
@@ -66,8 +67,8 @@ async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, Ht
     info!("shutdown of the ingester was requested");
     control.readiness.set_condition("ingester", false);
     control.cluster.stop_accepting_work().await;
-    let finished = control.cluster.try_leave_ring(Some(ingester), Duration::ZERO).await;
-    if !finished {
+    let outcome = control.cluster.try_leave_ring(Some(ingester), Duration::ZERO).await;
+    if outcome == LeaveRingOutcome::StillMember {
         let message = "some profiles could not be written to blocks, but remain in the write-ahead log: check the server logs, and try again";
         return Err(StatusError::unavailable(message).into());
     }

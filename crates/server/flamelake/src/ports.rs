@@ -11,6 +11,7 @@ use flamelake_auth::AccessGuard;
 use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
 use flamelake_ring::ClusterRole;
+use flamelake_rpc::MethodDeclaration;
 use flamelake_rpc::{
     AllowedHosts, PathPrefix, RouterBuilder, RpcRouter, Server, ServerConfig, ServerMetrics, ServiceHealth,
 };
@@ -203,5 +204,6 @@ fn run(lifecycle: &mut ProcessLifecycle, name: &'static str, config: &ServerConf
 /// left out, because it does not exist at all while they are disabled.
 fn known_methods() -> RpcRouter {
     let known = METHODS.iter().filter(|method| !method.path.contains("RecordingRules"));
-    RpcRouter::new().with_unimplemented_fallbacks(known.map(|method| (method.path, method.no_side_effects)))
+    let declared = known.map(|method| MethodDeclaration { path: method.path, is_idempotent: method.no_side_effects });
+    RpcRouter::new().with_unimplemented_fallbacks(declared)
 }

@@ -73,9 +73,9 @@ impl TenantsAndTokensSnapshot {
         (&self.records.tenants, &self.records.tokens) == (&other.records.tenants, &other.records.tokens)
     }
 
-    /// Whether `object_key` names a stored change to the tenants and tokens that is newer than this copy.
-    pub fn is_older_than_change(&self, object_key: &str) -> bool {
-        changes::version_of(object_key).is_some_and(|version| version > self.version)
+    /// Whether `change_object_key` names a stored change to the tenants and tokens that is newer than this copy.
+    pub fn is_older_than_change(&self, change_object_key: &str) -> bool {
+        changes::version_of(change_object_key).is_some_and(|version| version > self.version)
     }
 
     /// Whether `object_key` names a stored change that is needed to rebuild this copy of the tenants and tokens. Also true for a newer
@@ -85,13 +85,13 @@ impl TenantsAndTokensSnapshot {
     }
 
     /// Whether `later` is the same copy of the tenants and tokens, or was derived from this one by further changes. `later` must have been
-    /// read from `bucket`.
+    /// read from `change_history`, the bucket that stores those changes.
     #[boxed]
-    pub async fn is_ancestor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
+    pub async fn is_ancestor_of(&self, later: &Self, change_history: &Bucket) -> Result<bool, StatusError> {
         if self.version == 0 || later.version < self.version {
             return Ok(self.version == 0);
         }
-        match changes::read(bucket, self.version).await {
+        match changes::read(change_history, self.version).await {
             // The stored change that produced this copy is missing or damaged. Yet `later` was read successfully, so the stored tenants and
             // tokens must have been repaired since. A repair starts from the records in the servers' memory, so `later` still derives from
             // this copy.

@@ -34,9 +34,9 @@ type Service = State<Arc<AdminService>>;
 type Answer<T> = Result<Json<T>, HttpError>;
 
 impl AdminService {
-    /// Returns the admin API's routes for operators. The callback `report_ring` returns the current list of cluster members.
-    pub fn operator_routes(self: &Arc<Self>, report_ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
-        let members = async move |State(admin): Service| Json(admin.describe_members(report_ring()).await);
+    /// Returns the admin API's routes for operators. The callback `describe_ring` returns the current list of cluster members.
+    pub fn operator_routes(self: &Arc<Self>, describe_ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
+        let members = async move |State(admin): Service| Json(admin.describe_members(describe_ring()).await);
         let refused =
             async |State(admin): Service| Json(RefusedApiClientList { senders: admin.list_refused_senders().await });
         Router::new()

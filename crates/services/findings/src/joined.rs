@@ -1,6 +1,6 @@
 //! Merges the findings and releases of several tenants into one list.
 
-use flamelake_analysis::finding::{Finding, FindingList, FindingScanProgress, FindingState, Release, ReleasesResponse};
+use flamelake_analysis::finding::{FindingList, FindingScanProgress, FindingState, FindingsOverview, ReleasesResponse};
 use flamelake_model::{StatusError, TenantId};
 
 use crate::answers::{FindingFilter, sort_by_urgency};
@@ -16,7 +16,7 @@ impl FindingsService {
         &self,
         tenants: &[TenantId],
         service: &str,
-    ) -> Result<(Vec<Finding>, Vec<Release>), StatusError> {
+    ) -> Result<FindingsOverview, StatusError> {
         let filter = FindingFilter {
             state: Some(FindingState::Open),
             kind: None,
@@ -34,7 +34,8 @@ impl FindingsService {
         // Drop the entries that were not compared with a previous version, such as placeholders that explain why there
         // is no release.
         releases.retain(|release| !release.previous_version.is_empty());
-        Ok((join_findings(tenants, findings, OVERVIEW_FINDINGS).findings, releases))
+        let open_findings = join_findings(tenants, findings, OVERVIEW_FINDINGS).findings;
+        Ok(FindingsOverview { open_findings, newest_releases: releases })
     }
 }
 

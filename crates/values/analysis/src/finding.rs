@@ -309,3 +309,12 @@ pub struct ReleasesResponse {
     /// Number of matching releases before the limit was applied.
     pub total: usize,
 }
+
+/// The findings and releases that the overview of a service shows.
+#[derive(Clone, Debug)]
+pub struct FindingsOverview {
+    /// The service's findings that are not resolved.
+    pub open_findings: Vec<Finding>,
+    /// The service's newest releases that were compared with a previous version.
+    pub newest_releases: Vec<Release>,
+}

@@ -10,6 +10,7 @@ use axum::Router;
 use axum::routing::{get, post};
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_rpc::MethodDeclaration;
 use flamelake_rpc::tls::ListenerTlsAcceptor;
 use flamelake_rpc::{
     HttpError, MethodIdempotence, RequestContext, ResponseWithHeaders, RouterBuilder, RpcRouter, Server, ServerConfig,
@@ -52,7 +53,7 @@ pub(crate) const SMALL_BYTES_MAX: usize = 10_000;
 fn echo_service() -> RpcRouter {
     let echo = |_: RequestContext, request: Echo| ready(Ok::<_, StatusError>(request));
     RpcRouter::new()
-        .with_unimplemented_fallbacks([(NOT_BUILT, true), (ECHO, true)])
+        .with_unimplemented_fallbacks([NOT_BUILT, ECHO].map(|path| MethodDeclaration { path, is_idempotent: true }))
         .with_unary_method(ECHO, MethodIdempotence::Yes, echo)
         .with_body_size_limit(ECHO, 64 << 20)
         .with_unary_method(WRITE, MethodIdempotence::No, echo)

@@ -31,19 +31,28 @@ pub struct BlockRewrite<'a> {
     pub rows_bytes_max: u64,
 }
 
+/// What is left of a block after the rows that match a delete request are removed.
+#[derive(Clone, Debug)]
+pub enum BlockAfterDelete {
+    /// The remaining rows were written to this new block.
+    Rewritten(Arc<BlockMeta>),
+    /// All rows matched, so there is no new block.
+    Emptied,
+}
+
 impl<'a> BlockRewrite<'a> {
-    /// Rewrites the block without the rows that match a delete request. Returns the new block, or `None` if no row is left. It also stores
-    /// how many rows were removed, for the final report of the request.
+    /// Rewrites the block without the rows that match a delete request. It also stores how many rows were removed, for the final report of
+    /// the request.
     pub fn rewrite_without_deleted_rows(
         self,
         delete_id: Ulid,
         predicate: &'a DeletePredicate,
-    ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, ProfileDeletionError>> {
+    ) -> BoxFuture<'a, Result<BlockAfterDelete, ProfileDeletionError>> {
         Box::pin(async move {
             let folder = DeleteFolder::new(self.bucket, self.tenant, delete_id);
             let (rest, removed) = self.remove_matches(&folder, predicate).await?;
             folder.put_removed(&removed).await?;
-            Ok(rest)
+            Ok(rest.map_or(BlockAfterDelete::Emptied, BlockAfterDelete::Rewritten))
         })
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use flamelake_block::meta::BlockMeta;
+use flamelake_compactor::BlockAfterDelete;
 use flamelake_compactor::{BlockRewrite, ProfileIdsBySeries};
 use flamelake_model::{Labels, ProfileId};
 
@@ -44,8 +45,11 @@ impl Transfer<'_> {
             }
             // If a previous delete request has rewritten the block, it is already in the temporary folder. Otherwise copy it there.
             let staged = if folder.is_some() { block.clone() } else { stage(block).await? };
-            let meta = self.prepare_rewrite(&staged).rewrite_without_deleted_rows(*id, predicate).await?;
-            rest = meta.map(|meta| LocatedBlock::new(&staged.place, tenant, &meta));
+            let outcome = self.prepare_rewrite(&staged).rewrite_without_deleted_rows(*id, predicate).await?;
+            rest = match outcome {
+                BlockAfterDelete::Rewritten(meta) => Some(LocatedBlock::new(&staged.place, tenant, &meta)),
+                BlockAfterDelete::Emptied => None,
+            };
             folder = Some(staged.place);
         }
 

@@ -17,9 +17,9 @@ pub struct ChangesToUndo {
 impl ChangesToUndo {
     /// Parses one value of the `--undo` flag, and adds it to the changes to undo. The value is the id of a delete request, `token:NAME` or
     /// `tenant:NAME`.
-    pub fn add_from_cli_argument(&mut self, flag_value: &str) -> anyhow::Result<()> {
+    pub fn add_from_cli_argument(&mut self, undo_value: &str) -> anyhow::Result<()> {
         // A value without a prefix is the id of a delete.
-        let (kind, name) = flag_value.trim().split_once(':').unwrap_or(("delete", flag_value.trim()));
+        let (kind, name) = undo_value.trim().split_once(':').unwrap_or(("delete", undo_value.trim()));
         let is_known = match kind.to_ascii_lowercase().as_str() {
             "delete" => name.parse().ok().map(|id| self.deletes.insert(id)),
             "token" => Some(self.tokens.insert(name.to_owned())),
@@ -27,7 +27,7 @@ impl ChangesToUndo {
             _ => None,
         };
         is_known.map(drop).with_context(|| {
-            format!("invalid --undo {flag_value:?}: expected the id of a delete request, token:NAME or tenant:NAME")
+            format!("invalid --undo {undo_value:?}: expected the id of a delete request, token:NAME or tenant:NAME")
         })
     }
 }
