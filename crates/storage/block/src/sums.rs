@@ -9,6 +9,8 @@
 //! If a partition has hourly sums, it has them for all of its profiles, and likewise for other step lengths. So `block.json` alone shows
 //! for which times a query needs individual profiles.
 
+use std::ops::RangeInclusive;
+
 use flamelake_model::coverage::ConsecutivePushesSummary;
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
 
@@ -38,23 +40,39 @@ pub enum ProfileTotalsSectionKind {
     Pooled,
 }
 
-/// The length in milliseconds of the time interval that one precomputed sum covers.
-pub type SumIntervalMs = i64;
+/// Identifies a section of the table `pushes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProfileTotalsSectionId {
+    /// The kind of rows in the section.
+    pub kind: ProfileTotalsSectionKind,
+    /// The length in milliseconds of the time interval that each row sums up. It is 0 for [`POOL_MEMBERS`](Self::POOL_MEMBERS).
+    pub step_ms: i64,
+}
 
-/// Identifies a section of the table `pushes`. The first field is the kind of rows. The second is the length in milliseconds of the time
-/// interval that each row sums up.
-pub type ProfileTotalsSectionId = (ProfileTotalsSectionKind, SumIntervalMs);
+impl ProfileTotalsSectionId {
+    /// The section that assigns series to pools. Its rows do not depend on time.
+    pub const POOL_MEMBERS: Self = Self { kind: ProfileTotalsSectionKind::Members, step_ms: 0 };
+}
+
+/// Whether a query may read totals that were added up over groups of processes (pools).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessPooling {
+    /// The query may treat a pool as one process.
+    Allowed,
+    /// The query needs the totals of each process separately.
+    Forbidden,
+}
 
 /// All sections of the table `pushes`, in the order in which their rows are stored.
 pub(crate) const SECTIONS: [ProfileTotalsSectionId; 8] = [
-    (ProfileTotalsSectionKind::Members, 0),
-    (ProfileTotalsSectionKind::Pools, HOUR_MS),
-    (ProfileTotalsSectionKind::Pools, 5 * MINUTE_MS),
-    (ProfileTotalsSectionKind::Pools, MINUTE_MS),
-    (ProfileTotalsSectionKind::Unpooled, HOUR_MS),
-    (ProfileTotalsSectionKind::Pooled, HOUR_MS),
-    (ProfileTotalsSectionKind::Unpooled, 5 * MINUTE_MS),
-    (ProfileTotalsSectionKind::Pooled, 5 * MINUTE_MS),
+    ProfileTotalsSectionId::POOL_MEMBERS,
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Pools, step_ms: HOUR_MS },
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Pools, step_ms: 5 * MINUTE_MS },
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Pools, step_ms: MINUTE_MS },
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Unpooled, step_ms: HOUR_MS },
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Pooled, step_ms: HOUR_MS },
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Unpooled, step_ms: 5 * MINUTE_MS },
+    ProfileTotalsSectionId { kind: ProfileTotalsSectionKind::Pooled, step_ms: 5 * MINUTE_MS },
 ];
 
 /// A row of the table `pushes`. It summarises consecutive profiles of one series within one fixed time interval, such as an hour.
@@ -136,8 +154,10 @@ impl BucketedTimeRange {
 
     /// Clips an interval, given by its first and last millisecond, to the query's time range. Returns the first and last nanosecond of the
     /// result.
-    pub fn clip_to_query_range(self, (from_ms, to_ms): (i64, i64)) -> (TimestampNs, TimestampNs) {
-        (TimestampMs(from_ms.max(self.from_ms)).to_ns(), TimestampMs(to_ms.min(self.to_ms)).last_ns_of_millisecond())
+    pub fn clip_to_query_range(self, interval_ms: RangeInclusive<i64>) -> RangeInclusive<TimestampNs> {
+        let first = TimestampMs(self.from_ms.max(*interval_ms.start()));
+        let last = TimestampMs(self.to_ms.min(*interval_ms.end()));
+        first.to_ns()..=last.last_ns_of_millisecond()
     }
 
     /// Lists those of the query's time intervals in which a partition may have profiles. The query returns one value per interval. Each
@@ -175,34 +195,30 @@ impl BucketedTimeRange {
         gaps
     }
 
-    /// Plans which precomputed profile totals to read from a partition. If `may_sum_across_processes` is true, the plans may use totals
-    /// that were added up over groups of processes (pools).
-    pub fn plan_profile_totals_reads(
-        self,
-        partition: &PartitionMeta,
-        may_sum_across_processes: bool,
-    ) -> PartitionTotalsPlans {
+    /// Plans which precomputed profile totals to read from a partition.
+    pub fn plan_profile_totals_reads(self, partition: &PartitionMeta, pooling: ProcessPooling) -> PartitionTotalsPlans {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
         };
         let plan = |whose: &[ProfileTotalsSectionKind]| {
-            let own = || stored().filter(|section| whose.contains(&section.0));
+            let own = || stored().filter(|section| whose.contains(&section.kind));
             // Choose among the stored interval lengths. Prefer the longest one that divides `cell_ms`, the time per result value, because
             // no sum is then split between two values. Otherwise use the shortest one, provided that `cell_ms` is at least four times as
             // long. Most sums are then still usable.
-            let shortest = || own().next_back().filter(|section| section.1 * 4 <= self.cell_ms);
-            let (_, step_ms) = own().find(|section| self.cell_ms % section.1 == 0).or_else(shortest)?;
+            let shortest = || own().next_back().filter(|section| section.step_ms * 4 <= self.cell_ms);
+            let step_ms = own().find(|section| self.cell_ms % section.step_ms == 0).or_else(shortest)?.step_ms;
             Some(ProfileTotalsReadPlan {
-                sections: own().filter(|section| section.1 == step_ms).collect(),
+                sections: own().filter(|section| section.step_ms == step_ms).collect(),
                 gaps: self.gaps(partition, step_ms),
             })
         };
         let (first_ms, last_ms) = time_range_ms(partition);
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
-        let pools = (may_sum_across_processes && is_long).then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
+        let may_use_pools = pooling == ProcessPooling::Allowed && is_long;
+        let pools = may_use_pools.then(|| plan(&[ProfileTotalsSectionKind::Pools])).flatten();
         let others = match pools {
-            Some(_) if stored().all(|section| section.0 != ProfileTotalsSectionKind::Unpooled) => {
+            Some(_) if stored().all(|section| section.kind != ProfileTotalsSectionKind::Unpooled) => {
                 Some(ProfileTotalsReadPlan::default())
             }
             Some(_) => plan(&[ProfileTotalsSectionKind::Unpooled]),
@@ -214,6 +230,14 @@ impl BucketedTimeRange {
 }
 
 impl PrecomputedSumsKind {
+    /// Returns whether these sums may be added up over groups of processes (pools).
+    pub fn process_pooling(self) -> ProcessPooling {
+        match self {
+            Self::Pools(_) => ProcessPooling::Allowed,
+            Self::Pushes(_) | Self::Stacks(_) => ProcessPooling::Forbidden,
+        }
+    }
+
     /// Returns which sections of the table `pushes` a query reads from a partition. Also returns whether the query needs individual
     /// profiles too.
     pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<ProfileTotalsSectionId>, bool) {
@@ -224,7 +248,7 @@ impl PrecomputedSumsKind {
             }
             Self::Pushes(cells) | Self::Pools(cells) => {
                 let PartitionTotalsPlans { pools, other_series } =
-                    cells.plan_profile_totals_reads(partition, matches!(self, Self::Pools(_)));
+                    cells.plan_profile_totals_reads(partition, self.process_pooling());
                 let plans = || pools.iter().chain([&other_series]);
                 let sections = pools.iter().map(|_| SECTIONS[0]).chain(plans().flat_map(|plan| plan.sections.clone()));
                 (sections.collect(), plans().any(|plan| !plan.gaps.is_empty()))

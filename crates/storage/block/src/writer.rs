@@ -122,14 +122,14 @@ pub const PARTITIONS_MAX: usize = 65_535;
 /// Encodes a block. This is CPU-bound, so do not call it on an async thread. Partitions are consumed one at a time, so the caller can build
 /// them lazily. A block has at most [`PARTITIONS_MAX`] partitions, with fewer than 2³² samples each.
 pub fn write_block<'a>(
-    identity: BlockProvenance,
+    provenance: BlockProvenance,
     partitions: impl Iterator<Item = impl Into<PartitionStream<'a>>>,
 ) -> Result<FinishedBlock, WriteError> {
-    let mut writer = BlockWriter::new(identity.ulid)?;
+    let mut writer = BlockWriter::new(provenance.ulid)?;
     for partition in partitions {
         writer.write_partition(partition)?;
     }
-    writer.finish(identity)
+    writer.finish(provenance)
 }
 
 /// Returns the folder of a block in the bucket: `tenants/<tenant>/blocks/<ulid>/`.
@@ -280,11 +280,15 @@ impl BlockWriter {
     }
 
     /// Adds the next series to a partition. Series must be added in the order of their labels.
-    pub fn write_series(&mut self, open: &mut PartitionInProgress, series: RowsOfOneSeries) -> Result<(), WriteError> {
-        open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
+    pub fn write_series(
+        &mut self,
+        partition: &mut PartitionInProgress,
+        series: RowsOfOneSeries,
+    ) -> Result<(), WriteError> {
+        partition.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
         let mut failed = Ok(());
-        open.rows.write(series, &open.new_stacks, &mut |columns| {
+        partition.rows.write(series, &partition.new_stacks, &mut |columns| {
             if failed.is_ok() {
                 failed = self.on_table(Table::Samples, |table| table.append(columns));
             }
@@ -293,8 +297,8 @@ impl BlockWriter {
     }
 
     /// Finishes a partition by writing its profiles, series and sums. Call this before beginning the next partition.
-    pub fn end_partition(&mut self, open: PartitionInProgress) -> Result<(), WriteError> {
-        let PartitionInProgress { rows, types, first_rows, native_build_ids, .. } = open;
+    pub fn end_partition(&mut self, partition: PartitionInProgress) -> Result<(), WriteError> {
+        let PartitionInProgress { rows, types, first_rows, native_build_ids, .. } = partition;
         let meta = self.write_rows(rows, types)?;
         for table in self.tables.iter().map(TableWriter::table).collect::<Vec<_>>() {
             self.on_table(table, TableWriter::end_partition)?;
@@ -393,16 +397,16 @@ impl BlockWriter {
         self.tables.iter_mut().flat_map(of_table).collect()
     }
 
-    /// Finishes all files. `identity` must have the id that was passed to [`new`](Self::new).
-    pub fn finish(self, identity: BlockProvenance) -> Result<FinishedBlock, WriteError> {
-        self.finish_with_shard(identity, None)
+    /// Finishes all files. `provenance` must have the id that was passed to [`new`](Self::new).
+    pub fn finish(self, provenance: BlockProvenance) -> Result<FinishedBlock, WriteError> {
+        self.finish_with_shard(provenance, None)
     }
 
     /// Like [`finish`](Self::finish), but can mark the block as a shard, which holds only a subset of the tenant's services. Such a block
     /// has at least format version 2, so releases that do not support shards refuse to read it.
     pub fn finish_with_shard(
         self,
-        identity: BlockProvenance,
+        provenance: BlockProvenance,
         shard: Option<ShardMetadata>,
     ) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();
@@ -421,27 +425,27 @@ impl BlockWriter {
         let meta = BlockMeta {
             // Use the lowest version that can describe the block, so that older releases can read as many blocks as possible.
             version: match shard {
-                _ if identity.log_ranges.iter().any(|range| !range.period.is_unbounded()) => {
+                _ if provenance.log_ranges.iter().any(|range| !range.period.is_unbounded()) => {
                     BLOCK_VERSION_WITH_HOURLY_SUMS
                 }
                 Some(ShardMetadata { is_hourly: true, .. }) => BLOCK_VERSION_WITH_HOURLY_SUMS,
                 Some(_) => BLOCK_VERSION_WITH_SHARDS,
                 None => FIRST_BLOCK_VERSION,
             },
-            ulid: identity.ulid,
-            tenant: identity.tenant.to_string(),
+            ulid: provenance.ulid,
+            tenant: provenance.tenant.to_string(),
             min_time_ns: timed().map(|partition| partition.min_time_ns).min().unwrap_or(empty_time_ns),
             max_time_ns: timed().map(|partition| partition.max_time_ns).max().unwrap_or(empty_time_ns),
             bytes: metas.iter().map(|file| file.bytes).sum(),
-            level: identity.level,
-            log_ranges: identity.log_ranges.into(),
+            level: provenance.level,
+            log_ranges: provenance.log_ranges.into(),
             shard: shard.map_or(Shard::ALL_SERVICES, |shard| shard.shard),
             is_split: shard.is_some_and(|shard| shard.is_split),
             has_sums: self.with_long_rollups,
             is_hourly: shard.is_some_and(|shard| shard.is_hourly),
             hourly_labels: shard.and_then(|shard| shard.hourly_labels.clone()),
             summary: None,
-            sources: identity.sources,
+            sources: provenance.sources,
             partitions: self.partitions,
             files: metas,
         };

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
 
+use crate::CatalogVersion;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
@@ -22,7 +23,7 @@ impl CatalogStore {
 
     /// Writes a checkpoint of the newest state, and returns its version.
     #[boxed]
-    pub async fn checkpoint_newest_state(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
+    pub async fn checkpoint_newest_state(&self, tenant: &TenantId) -> Result<CatalogVersion, CatalogError> {
         // Check the state against a listing of the bucket, so that no checkpoint is written from cached commits that the bucket has lost.
         let confirmed = self.load_confirmed(tenant, &mut Vec::new(), ListingPolicy::Now).await?;
         if let Some(error) = confirmed.store_error {

@@ -80,18 +80,20 @@ impl CatalogStore {
         Ok(damage.is_empty().then_some(state))
     }
 
-    /// Checks whether the catalog `state` has accidentally lost rows that its backup copy, `backup_state`, has. If that seems so, returns
+    /// Checks whether the catalog `current_state` has accidentally lost rows that its backup copy, `backup_state`, has. If that seems so, returns
     /// the reason. `log_has_tenant_rows` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
     pub async fn detect_loss_since_backup(
         &self,
         tenant: &TenantId,
-        state: &CatalogState,
+        current_state: &CatalogState,
         backup_state: &CatalogState,
         log_has_tenant_rows: &(dyn Fn(&WriteAheadLogName) -> bool + Sync),
     ) -> Result<Option<BackupMismatch>, CatalogError> {
-        let found = state.suspected_loss_since_backup(backup_state, log_has_tenant_rows);
-        if found == Some(BackupMismatch::Unrelated) && self.may_have_dropped_logs(tenant, state, backup_state).await? {
+        let found = current_state.suspected_loss_since_backup(backup_state, log_has_tenant_rows);
+        if found == Some(BackupMismatch::Unrelated)
+            && self.may_have_dropped_logs(tenant, current_state, backup_state).await?
+        {
             return Ok(None);
         }
         Ok(found)

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::DeletePredicate;
 use crate::commit::check_format;
 use crate::ranges::is_non_final_block_of_flush;
+use crate::{CatalogVersion, LogName, SegmentNumber};
 
 /// The format version of the objects that record a delete.
 pub const DELETION_RECORD_FORMAT_VERSION: u32 = 1;
@@ -56,15 +57,15 @@ pub struct StoredDeleteRequest {
 }
 
 impl StoredDeleteRequest {
-    /// Creates a request in the current format. `selector` is the text from which the predicate was parsed.
-    pub fn new(id: Ulid, accepted_at_ms: i64, selector: String, predicate: &DeletePredicate) -> Self {
+    /// Creates a request in the current format. `selector_text` is the text from which the predicate was parsed.
+    pub fn new(id: Ulid, accepted_at_ms: i64, selector_text: String, predicate: &DeletePredicate) -> Self {
         let range = predicate.range;
         let profile_type = predicate.profile_type.clone();
         Self {
             format: DELETION_RECORD_FORMAT_VERSION,
             id,
             at_ms: accepted_at_ms,
-            selector,
+            selector: selector_text,
             profile_type,
             start_ms: range.start().0,
             end_ms: range.end().0,
@@ -91,14 +92,18 @@ pub struct LogPositionsAtDeleteStart {
 }
 
 impl LogPositionsAtDeleteStart {
-    /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_segment_by_log` has the last segment
+    /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_flushed_segments` has the last segment
     /// that is stored in blocks, according to the catalog at `catalog_version`.
-    pub fn new(recorded_at_ms: i64, catalog_version: u64, last_segment_by_log: BTreeMap<String, u64>) -> Self {
+    pub fn new(
+        recorded_at_ms: i64,
+        catalog_version: CatalogVersion,
+        last_flushed_segments: BTreeMap<LogName, SegmentNumber>,
+    ) -> Self {
         Self {
             format: DELETION_RECORD_FORMAT_VERSION,
             at_ms: recorded_at_ms,
             version: catalog_version,
-            logs: last_segment_by_log,
+            logs: last_flushed_segments,
         }
     }
 
@@ -147,14 +152,14 @@ pub struct BlockEmptiedByDelete {
 }
 
 impl BlockEmptiedByDelete {
-    /// Creates the record for a block whose rewrite left no rows. `unused_replacement_id` is the id that the rewritten copy would have had.
-    pub fn new(block: &BlockMeta, unused_replacement_id: Ulid) -> Self {
+    /// Creates the record for a block whose rewrite left no rows. `id_reserved_for_rewrite` is the id that the rewritten copy would have had.
+    pub fn new(block: &BlockMeta, id_reserved_for_rewrite: Ulid) -> Self {
         // If one flush wrote several blocks, they all have the same log ranges. Recording the ranges for one block would make the rows of
         // the others look deleted too. So record them only for the last block of a flush.
         let log_ranges = if is_non_final_block_of_flush(block) { Vec::new() } else { block.log_ranges.to_vec() };
         let is_plain = block.shard.has_all_services() && log_ranges.iter().all(|range| range.period.is_unbounded());
         let format = if is_plain { DELETION_RECORD_FORMAT_VERSION } else { block.version };
-        Self { format, block: block.ulid, result: unused_replacement_id, log_ranges, shard: block.shard }
+        Self { format, block: block.ulid, result: id_reserved_for_rewrite, log_ranges, shard: block.shard }
     }
 
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
@@ -175,8 +180,8 @@ pub struct DeleteUndoRecord {
 
 impl DeleteUndoRecord {
     /// Creates a record in the current format. Both times are in Unix milliseconds.
-    pub fn new(undone_at_ms: i64, restored_snapshot_at_ms: i64) -> Self {
-        Self { format: DELETION_RECORD_FORMAT_VERSION, at_ms: undone_at_ms, snapshot_at_ms: restored_snapshot_at_ms }
+    pub fn new(undone_at_ms: i64, snapshot_taken_at_ms: i64) -> Self {
+        Self { format: DELETION_RECORD_FORMAT_VERSION, at_ms: undone_at_ms, snapshot_at_ms: snapshot_taken_at_ms }
     }
 }
 
@@ -186,22 +191,22 @@ pub fn encode_delete_record(record: &impl Serialize) -> Vec<u8> {
 }
 
 /// Verifies and decodes a stored object. It never panics, whatever the input.
-pub fn decode_delete_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub fn decode_delete_record<Record: DeserializeOwned>(stored_json: &[u8]) -> Result<Record, String> {
     #[derive(Deserialize)]
     struct Format {
         format: u32,
     }
-    if !has_valid_json_checksum(bytes) {
+    if !has_valid_json_checksum(stored_json) {
         return Err(
             "the record of a delete request is truncated or was modified: its checksum differs from the recorded value"
                 .to_owned(),
         );
     }
-    let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    let Format { format } = serde_json::from_slice(stored_json).map_err(|error| error.to_string())?;
     if format != DELETION_RECORD_FORMAT_VERSION {
         return Err(format!(
             "the record of a delete request has format {format}, but this release reads only format {DELETION_RECORD_FORMAT_VERSION}"
         ));
     }
-    serde_json::from_slice(bytes).map_err(|error| error.to_string())
+    serde_json::from_slice(stored_json).map_err(|error| error.to_string())
 }

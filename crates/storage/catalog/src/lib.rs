@@ -71,6 +71,7 @@ pub use predicate::{DeleteMatch, DeletePredicate};
 pub use ranges::is_non_final_block_of_flush;
 pub use repair::CatalogVerification;
 pub use state::{CatalogState, InvalidCommit};
+pub use state::CatalogVersion;
 pub use state::{LogName, SegmentNumber};
 pub use store::CatalogFormatVersion;
 pub use store::CatalogStore;

@@ -47,11 +47,11 @@ impl UnflushedRowsMarker {
 
     /// Parses a key from the catalog's map of log positions. Returns `None` if the key is the name of a real write-ahead log instead of an
     /// [`UnflushedRowsMarker`].
-    pub fn from_key(watermark_key: &str) -> Option<Self> {
-        let (log, id) = watermark_key.strip_prefix(PREFIX)?.rsplit_once('/')?;
+    pub fn from_key(catalog_key: &str) -> Option<Self> {
+        let (log, id) = catalog_key.strip_prefix(PREFIX)?.rsplit_once('/')?;
         let mark = Self { log: log.to_owned(), id: Ulid::from_string(id).ok()? };
         // Accept the key only if it is spelled exactly as `key()` writes it. Parsing alone would also accept an id in lower case.
-        (mark.key() == watermark_key).then_some(mark)
+        (mark.key() == catalog_key).then_some(mark)
     }
 }
 

@@ -106,8 +106,22 @@ impl DeletePredicate {
 }
 
 impl CatalogStore {
+    /// Whether the block has any row that `predicate` matches. Reads series and profiles, but no samples.
+    pub fn block_has_matching_rows<'a>(
+        &'a self,
+        tenant: &'a TenantId,
+        block: Ulid,
+        predicate: &'a DeletePredicate,
+    ) -> BoxFuture<'a, Result<bool, ReadError>> {
+        Box::pin(async move {
+            let predicates = [predicate];
+            let found = self.which_predicates_match(tenant, block, &predicates).await?;
+            Ok(found[0])
+        })
+    }
+
     /// Returns, for each predicate, whether it matches any row of the block. Reads series and profiles, but no samples.
-    pub fn which_predicates_match<'a>(
+    pub(crate) fn which_predicates_match<'a>(
         &'a self,
         tenant: &'a TenantId,
         block: Ulid,

@@ -18,6 +18,9 @@ const RANGES_COMPARED: usize = 64;
 /// The name of a write-ahead log: `<ingester>/<epoch>`.
 pub type LogName = String;
 
+/// The version number of a catalog. It increases by one with each commit, and by much more when the catalog is repaired.
+pub type CatalogVersion = u64;
+
 /// The sequence number of a segment within its write-ahead log.
 pub type SegmentNumber = u64;
 

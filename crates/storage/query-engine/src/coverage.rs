@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
 use flamelake_block::sums::{
-    BucketedTimeRange, PrecomputedSumsKind, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionKind,
+    BucketedTimeRange, PrecomputedSumsKind, ProcessPooling, ProfileTotalsReadPlan, ProfileTotalsRow,
+    ProfileTotalsSectionId,
 };
 use flamelake_model::coverage::{
     GroupByValues, PROCESS_POOL_LABEL, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
@@ -127,14 +128,14 @@ impl<'a> Scan<'a> {
         let mut pools = single.clone();
         let mut plan = ProfileTotalsReadPlan::raw_profiles_only();
         if let Some(block) = filter.sums.and(source.sums()) {
-            let may_pool = matches!(filter.sums, Some(PrecomputedSumsKind::Pools(_)));
+            let pooling = filter.sums.map_or(ProcessPooling::Forbidden, PrecomputedSumsKind::process_pooling);
             let plans =
-                single.cells().plan_profile_totals_reads(&block.meta().partitions[partition.part as usize], may_pool);
+                single.cells().plan_profile_totals_reads(&block.meta().partitions[partition.part as usize], pooling);
             plan = plans.other_series;
             if let Some(of_pools) = plans.pools {
                 pools.add_pools(
                     block
-                        .read_precomputed_profile_totals(partition.part as u16, (ProfileTotalsSectionKind::Members, 0))
+                        .read_precomputed_profile_totals(partition.part as u16, ProfileTotalsSectionId::POOL_MEMBERS)
                         .await?,
                     new_labels,
                 );
@@ -208,7 +209,8 @@ impl<'a> Scan<'a> {
         let cells = self.cells();
         let source = self.source;
         let part = self.partition.part;
-        self.gaps = gaps.iter().map(|gap| cells.clip_to_query_range(*gap)).collect();
+        self.gaps =
+            gaps.iter().map(|&(first_ms, last_ms)| cells.clip_to_query_range(first_ms..=last_ms).into_inner()).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
             // Make the source decode and cache its prefetched table of profiles, by reading an empty list of series from it. Otherwise

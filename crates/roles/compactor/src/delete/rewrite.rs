@@ -92,8 +92,8 @@ impl Compactor {
         block: Ulid,
         predicate: &DeletePredicate,
     ) -> Result<bool, MergeError> {
-        let found = self.deps.catalog.which_predicates_match(tenant, block, &[predicate]).await;
-        Ok(found.map_err(|source| MergeError::Read { block, source })?[0])
+        let found = self.deps.catalog.block_has_matching_rows(tenant, block, predicate).await;
+        found.map_err(|source| MergeError::Read { block, source })
     }
 
     /// Removes the rows that match a delete request from a block that is stored but not listed in the catalog. The other rows go into a new

@@ -40,7 +40,7 @@ impl Transfer<'_> {
         let mut folder = None;
         for Delete { id, predicate, .. } in self.list_deletes_of(&source.meta) {
             let Some(block) = &rest else { break };
-            if !block.place.catalog.which_predicates_match(tenant, block.meta.ulid, &[predicate]).await?[0] {
+            if !block.place.catalog.block_has_matching_rows(tenant, block.meta.ulid, predicate).await? {
                 continue;
             }
             // If a previous delete request has rewritten the block, it is already in the temporary folder. Otherwise copy it there.

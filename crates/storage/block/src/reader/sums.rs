@@ -17,7 +17,7 @@ use crate::sums::{
 use crate::table::{PUSH_COLUMNS, Table};
 
 /// Inclusive time ranges that the precomputed sums of a whole service do not cover. They must be read from the individual series.
-type UncoveredTimeRanges = Vec<(TimestampNs, TimestampNs)>;
+type TimeRangesWithoutRollups = Vec<(TimestampNs, TimestampNs)>;
 
 impl BlockReader {
     /// Returns one section of the table `pushes`, which holds precomputed totals of profiles per time interval. The rows are sorted by
@@ -35,7 +35,7 @@ impl BlockReader {
             let columns: Vec<Vec<i64>> =
                 PUSH_COLUMNS.iter().map(|name| read.numbers::<Int64Type>(name)).collect::<Result<_, _>>()?;
             let rows =
-                (0..read.rows()).map(|row| decode(std::array::from_fn(|at| columns[at][row]), section.0, &series));
+                (0..read.rows()).map(|row| decode(std::array::from_fn(|at| columns[at][row]), section.kind, &series));
             let rows: Box<[ProfileTotalsRow]> = rows.collect::<Option<_>>().ok_or_else(|| {
                 read.damaged("a row refers to a series that does not exist, or has an invalid time or count")
             })?;
@@ -55,7 +55,8 @@ impl BlockReader {
     ) -> Result<(usize, Range<u64>), ReadError> {
         let tables = &self.partition(part)?.tables;
         let at = SECTIONS.iter().position(|known| *known == section);
-        let at = at.ok_or_else(|| self.damaged_meta(format!("pushes.parquet has no section {section:?}")))?;
+        let ProfileTotalsSectionId { kind, step_ms } = section;
+        let at = at.ok_or_else(|| self.damaged_meta(format!("pushes.parquet has no section ({kind:?}, {step_ms})")))?;
         let first = tables.pushes.first + tables.push_sections[..at].iter().copied().map(u64::from).sum::<u64>();
         Ok((at, first..first + u64::from(tables.push_sections[at])))
     }
@@ -70,7 +71,7 @@ impl BlockReader {
         series_index: u32,
         range: BucketedTimeRange,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
-    ) -> Result<UncoveredTimeRanges, ReadError> {
+    ) -> Result<TimeRangesWithoutRollups, ReadError> {
         let (rollups, gaps) = self.cover_service(partition_number, series_index, range).await?;
         let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series: series_index, ..batch });
         self.emit_pieces(
@@ -90,10 +91,10 @@ impl BlockReader {
         part: u16,
         series: u32,
         range: BucketedTimeRange,
-    ) -> Result<(Vec<(u32, Rollup)>, UncoveredTimeRanges), ReadError> {
+    ) -> Result<(Vec<(u32, Rollup)>, TimeRangesWithoutRollups), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {
-            return Ok((Vec::new(), vec![range.clip_to_query_range((i64::MIN, i64::MAX))]));
+            return Ok((Vec::new(), vec![range.clip_to_query_range(i64::MIN..=i64::MAX).into_inner()]));
         }
         let read = || async {
             let rows = [self.rows(part, Table::ServiceRollups)?];
@@ -119,7 +120,7 @@ impl BlockReader {
         let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
         Ok((
             rollups.into_iter().map(|rollup| (series, rollup)).collect(),
-            gaps.into_iter().map(|gap| range.clip_to_query_range(gap)).collect(),
+            gaps.into_iter().map(|(first_ms, last_ms)| range.clip_to_query_range(first_ms..=last_ms).into_inner()).collect(),
         ))
     }
 }

@@ -13,6 +13,7 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_gauge_series, label_name};
 
 use super::column::{Column, part_column, values};
+use crate::sums::ProfileTotalsSectionId;
 use crate::sums::{POOL_MS_MIN, ProfileTotalsRow, ProfileTotalsSectionKind, SECTIONS};
 use crate::table::PUSH_COLUMNS;
 
@@ -82,7 +83,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     let short: Vec<ProfileTotalsRow> =
         (0..series.len() as u32).flat_map(|at| join(pushes.rows_of(at).collect(), 5 * MINUTE_MS)).collect();
     let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
-    let sections = SECTIONS.map(|(pushers, step_ms)| match pushers {
+    let sections = SECTIONS.map(|ProfileTotalsSectionId { kind: pushers, step_ms }| match pushers {
         ProfileTotalsSectionKind::Members => members.clone(),
         ProfileTotalsSectionKind::Pools => Some(join(of_pools.clone(), step_ms))
             .filter(|joined| joined.len() * REDUCTION_MIN <= pooled)
