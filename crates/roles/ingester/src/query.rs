@@ -44,8 +44,9 @@ pub(crate) async fn answer(
         ProfileSourceError::Status(status) => status,
         damaged @ ProfileSourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
     })?;
-    shared.metrics.sums_computed.inc_by(results.partition_sum_cache_miss_count());
-    shared.metrics.sums_reused.inc_by(results.partition_sum_cache_hit_count());
+    let lookups = results.hits_and_misses();
+    shared.metrics.sums_computed.inc_by(lookups.misses);
+    shared.metrics.sums_reused.inc_by(lookups.hits);
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());

@@ -64,8 +64,9 @@ pub(crate) async fn query(
         .await
         .map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
     shared.metrics.samples.inc_by(answer.stats.samples);
-    shared.metrics.sums_computed.inc_by(read.results.partition_sum_cache_miss_count());
-    shared.metrics.sums_reused.inc_by(read.results.partition_sum_cache_hit_count());
+    let lookups = read.results.hits_and_misses();
+    shared.metrics.sums_computed.inc_by(lookups.misses);
+    shared.metrics.sums_reused.inc_by(lookups.hits);
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     Ok(answer)
 }

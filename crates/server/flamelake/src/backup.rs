@@ -16,7 +16,7 @@ use flamelake_backup::{
     RestoredProfileCounts, SnapshotSummary, format_timestamp, list_snapshots,
 };
 use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
-use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogStore, log_folder};
+use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogLocation, LogStore};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, backup_status};
 use flamelake_ring::{MemberStoreKeyChange, open_member_store};
@@ -193,12 +193,13 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         .collect::<Vec<_>>();
     for change in ring_keys(settings).await? {
         if let MemberStoreKeyChange::Member(id, Some(member)) = change
-            && let Some(folder) = log_folder(member.value.log_url.as_deref().unwrap_or_default())?
+            && let LogLocation::Folder(folder) =
+                LogLocation::from_url(member.value.log_url.as_deref().unwrap_or_default())?
         {
             disks.push((format!("ingester {id}"), folder.to_owned(), folder.join(id.as_str()).is_dir()));
         }
     }
-    if let Some(folder) = log_folder(&settings.journal.url)?.filter(|_| disks.is_empty()) {
+    if let Some(folder) = LogLocation::from_url(&settings.journal.url)?.as_folder().filter(|_| disks.is_empty()) {
         disks.push(("log.url".to_owned(), folder.to_owned(), folder.is_dir()));
     }
     for (owner, folder, is_here) in disks {

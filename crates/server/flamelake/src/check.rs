@@ -187,7 +187,7 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
         }
     }
     Bucket::validate_config(&settings.storage)?;
-    flamelake_journal::log_folder(&settings.journal.url)?;
+    flamelake_journal::LogLocation::from_url(&settings.journal.url)?;
     arbiter::check(settings)
 }
 

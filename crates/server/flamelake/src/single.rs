@@ -14,7 +14,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_ingester::Ingester;
-use flamelake_journal::{FallbackLogStore, JournalConfig, JournalError, LogStore, log_folder, open_log_store};
+use flamelake_journal::{FallbackLogStore, JournalConfig, JournalError, LogLocation, LogStore, open_log_store};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
@@ -53,7 +53,7 @@ impl Takeover {
         let open = |url: String| open_with(url, &Registry::new());
         let open_folder = |folder: &Path| open(format!("file://{}", folder.display()));
         let current = open_with(journal.url.clone(), registry)?;
-        let own_folder = log_folder(&journal.url)?.map(Path::canonicalize).transpose()?;
+        let own_folder = LogLocation::from_url(&journal.url)?.as_folder().map(Path::canonicalize).transpose()?;
         let mut others = Vec::from_iter(own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?);
         // Open the default log folder even if `log.url` points elsewhere. Opening it takes a lock that keeps other servers out of the whole
         // storage folder.

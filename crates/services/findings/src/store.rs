@@ -6,6 +6,7 @@ use bytes::Bytes;
 use flamelake_api::roles::ProfileRemovalListener;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
+use flamelake_object_storage::DocumentUpdate;
 use flamelake_object_storage::{Bucket, StorageError, VersionedTenantDocument};
 use flamelake_runtime::clock::SharedClock;
 
@@ -50,7 +51,8 @@ impl FindingStore {
                 if before.oldest_ms().is_none() && after.oldest_ms().is_some() {
                     self.bucket().put(&format!("{FOLDER}/{tenant}"), Bytes::new()).await.map_err(to_status)?;
                 }
-                Ok(((after != before).then(|| after.clone()), (after, result)))
+                let new_content = (after != before).then(|| after.clone());
+                Ok(DocumentUpdate { new_content, return_value: (after, result) })
             }
         };
         self.documents.update(tenant, next).await

@@ -13,6 +13,7 @@ use flamelake_config::LimitsSource;
 use flamelake_model::recording_rule::is_static_rule_id;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::DocumentVersionId;
+use flamelake_object_storage::VersionWriteOutcome;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
@@ -280,7 +281,8 @@ impl Ruler {
         progress.delivered = None;
         // Only one process can store the results of the next time window, and they are stored before they are sent. So even if they are
         // sent twice, the values are the same.
-        let Some(place) = self.store.windows.write_next_version(&delivered.place, tenant, &window).await? else {
+        let outcome = self.store.windows.write_next_version(&delivered.place, tenant, &window).await?;
+        let VersionWriteOutcome::Written(place) = outcome else {
             info!(%tenant, "another process has already stored this window of recording rules; using its result");
             return Ok(Duration::ZERO);
         };

@@ -145,7 +145,7 @@ impl CatalogState {
     }
 
     /// Returns the number of the last segment of a write-ahead log whose rows are in blocks (the watermark), or 0 for an unknown log.
-    pub fn last_flushed_segment(&self, log_name: &str) -> u64 {
+    pub fn last_flushed_segment(&self, log_name: &str) -> SegmentNumber {
         self.covered.get(log_name).copied().unwrap_or(0)
     }
 

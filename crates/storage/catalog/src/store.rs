@@ -68,17 +68,17 @@ impl CatalogStore {
 
     /// Allows this store to upgrade catalogs to later storage formats.
     ///
-    /// `version_supported_by_cluster` returns the highest format that all processes of the cluster can read. It returns `None` while
-    /// the list of processes may be incomplete. `on_newer_version_seen` is called whenever a catalog has a higher format than seen before.
+    /// `newest_format_all_can_read` returns the highest format that all processes of the cluster can read. It returns `None` while
+    /// the list of processes may be incomplete. `announce_format_in_use` is called whenever a catalog has a higher format than seen before.
     #[must_use]
     pub fn with_format_negotiation(
         self,
-        version_supported_by_cluster: impl Fn() -> Option<CatalogFormatVersion> + Send + Sync + 'static,
-        on_newer_version_seen: impl Fn(CatalogFormatVersion) + Send + Sync + 'static,
+        newest_format_all_can_read: impl Fn() -> Option<CatalogFormatVersion> + Send + Sync + 'static,
+        announce_format_in_use: impl Fn(CatalogFormatVersion) + Send + Sync + 'static,
     ) -> Self {
         self.inner.upgrade.set_members(ClusterFormats {
-            common_format: Box::new(version_supported_by_cluster),
-            announce: Box::new(on_newer_version_seen),
+            common_format: Box::new(newest_format_all_can_read),
+            announce: Box::new(announce_format_in_use),
         });
         self
     }

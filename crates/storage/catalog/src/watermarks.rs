@@ -20,14 +20,14 @@ impl CatalogStore {
     /// The log may still be on a disk that is attached again later, and would then be replayed from its start. No row is counted twice,
     /// because the rows that were flushed from the log have all expired.
     ///
-    /// `retention_cutoff_ms` is the Unix time in milliseconds before which rows have expired. If a delete request has emptied one of the
+    /// `rows_expired_before_ms` is the Unix time in milliseconds before which rows have expired. If a delete request has emptied one of the
     /// log's blocks after that time, the record stays, so that a replay cannot bring back deleted rows.
     pub async fn prune_departed_ingester_watermarks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         cluster_member_names: &BTreeSet<&str>,
-        retention_cutoff_ms: i64,
+        rows_expired_before_ms: i64,
     ) -> Result<(), CatalogError> {
         let mut logs: BTreeSet<&str> = state.covered.keys().map(String::as_str).collect();
         logs.retain(|log| log.split_once('/').is_some_and(|(ingester, _)| !cluster_member_names.contains(ingester)));
@@ -46,7 +46,7 @@ impl CatalogStore {
         if erasures.is_emptied_incomplete {
             return Ok(());
         }
-        logs.retain(|log| erasures.emptied_at_ms.get(*log).is_none_or(|at_ms| *at_ms < retention_cutoff_ms));
+        logs.retain(|log| erasures.emptied_at_ms.get(*log).is_none_or(|at_ms| *at_ms < rows_expired_before_ms));
         let mut drop_logs = Vec::new();
         for log in logs {
             if self.inner.bucket.list(&format!("{}{log}/", keys::LOGS)).await?.is_empty() {

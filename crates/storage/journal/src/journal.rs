@@ -196,16 +196,16 @@ impl Journal {
         self.append_with_decoded_payload(entry, None).await
     }
 
-    /// Like [`append`](Self::append). `payload_for_sink` is passed to [`CommittedEntryListener::apply`] with the entry, or dropped if
+    /// Like [`append`](Self::append). `already_decoded` is passed to [`CommittedEntryListener::apply`] with the entry, or dropped if
     /// the entry is not applied.
     pub async fn append_with_decoded_payload(
         &self,
         entry: JournalEntry,
-        payload_for_sink: Option<DecodedEntryPayload>,
+        already_decoded: Option<DecodedEntryPayload>,
     ) -> Result<SegmentNumber, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
-        let done = self.enqueue(entry, payload_for_sink)?;
+        let done = self.enqueue(entry, already_decoded)?;
         let result = done.await.unwrap_or(Err(JournalError::Closed));
         let taken = clock.monotonic().saturating_sub(started);
         self.shared.store.metrics().append_seconds.observe(taken.as_secs_f64());

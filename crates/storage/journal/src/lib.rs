@@ -37,5 +37,5 @@ pub use metrics::JournalMetrics;
 pub use object_log::BucketLogStore;
 pub use old_epoch::LogDeletionOutcome;
 pub use old_epoch::{ReplayableLogHandle, SegmentStream, open_replayable_logs};
-pub use open::{log_folder, open_log_store};
+pub use open::{LogLocation, open_log_store};
 pub use segment::{JournalEntry, LogSegmentDecodeError, WriteAheadLogSegment};

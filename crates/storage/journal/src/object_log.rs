@@ -46,10 +46,10 @@ struct Shared {
 
 impl BucketLogStore {
     /// Creates a store for the logs in `bucket`, which must have passed the startup probe for conditional creates.
-    /// `end_marker_retention` is how long the marker that ends a log stays in the bucket (`log.tombstone-keep`).
-    pub fn new(bucket: Bucket, end_marker_retention: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
+    /// `keep_tombstones_for` is how long the marker that ends a log stays in the bucket (`log.tombstone-keep`).
+    pub fn new(bucket: Bucket, keep_tombstones_for: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
         let store_time = StoreClockEstimate::new(Arc::clone(&clock));
-        Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep: end_marker_retention, store_time }) }
+        Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep: keep_tombstones_for, store_time }) }
     }
 }
 

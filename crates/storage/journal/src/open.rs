@@ -17,21 +17,40 @@ pub fn open_log_store(
     registry: &Registry,
 ) -> Result<Arc<dyn LogStore>, JournalError> {
     let metrics = JournalMetrics::register(registry);
-    Ok(match log_folder(&config.url)? {
-        Some(folder) => Arc::new(FileLogStore::open(folder, config.file_bytes.0, clock, metrics)?),
-        None => Arc::new(BucketLogStore::new(bucket.clone(), config.tombstone_keep, clock, metrics)),
+    Ok(match LogLocation::from_url(&config.url)? {
+        LogLocation::Folder(folder) => Arc::new(FileLogStore::open(folder, config.file_bytes.0, clock, metrics)?),
+        LogLocation::Bucket => Arc::new(BucketLogStore::new(bucket.clone(), config.tombstone_keep, clock, metrics)),
     })
 }
 
-/// Returns the folder that a value of `log.url` names, or `None` for the bucket.
-pub fn log_folder(url: &str) -> Result<Option<&Path>, JournalError> {
-    // An empty `log.url` means the bucket here. If the storage is a local folder, the caller has already replaced the empty value with a
-    // folder next to the blocks.
-    if url == "bucket" || url.is_empty() {
-        return Ok(None);
+/// Where write-ahead logs are stored, as set by `log.url`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogLocation<'a> {
+    /// The logs are in the bucket.
+    Bucket,
+    /// The logs are in this folder on a local disk.
+    Folder(&'a Path),
+}
+
+impl<'a> LogLocation<'a> {
+    /// Parses a value of `log.url`.
+    pub fn from_url(url: &'a str) -> Result<Self, JournalError> {
+        // An empty `log.url` means the bucket here. If the storage is a local folder, the caller has already replaced the empty value with
+        // a folder next to the blocks.
+        if url == "bucket" || url.is_empty() {
+            return Ok(Self::Bucket);
+        }
+        match url.strip_prefix("file://") {
+            Some(path) if !path.is_empty() => Ok(Self::Folder(Path::new(path))),
+            _ => Err(JournalError::Config { reason: format!("log.url is {url:?}; use file://<folder> or bucket") }),
+        }
     }
-    match url.strip_prefix("file://") {
-        Some(path) if !path.is_empty() => Ok(Some(Path::new(path))),
-        _ => Err(JournalError::Config { reason: format!("log.url is {url:?}; use file://<folder> or bucket") }),
+
+    /// Returns the local folder, or `None` if the logs are in the bucket.
+    pub fn as_folder(self) -> Option<&'a Path> {
+        match self {
+            Self::Bucket => None,
+            Self::Folder(folder) => Some(folder),
+        }
     }
 }

@@ -9,6 +9,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
+use crate::SegmentNumber;
+
 /// Size of a segment's header in bytes.
 pub(crate) const HEADER_BYTES: usize = 44;
 /// Size of the checksum at the end of a segment in bytes.
@@ -157,8 +159,8 @@ impl WriteAheadLogSegment {
     }
 
     /// Encodes a tombstone, which is an empty segment that marks the end of a log.
-    pub fn encode_end_of_log_marker(ingester: &str, epoch: Ulid, seq: u64) -> Bytes {
-        PackedBody::pack(ingester, &[]).stamp(KIND_TOMBSTONE, epoch, seq)
+    pub fn encode_end_of_log_marker(ingester_name: &str, log_epoch: Ulid, segment_number: SegmentNumber) -> Bytes {
+        PackedBody::pack(ingester_name, &[]).stamp(KIND_TOMBSTONE, log_epoch, segment_number)
     }
 
     /// Whether `bytes` start with a valid end marker (tombstone), the empty segment that ends a log.

@@ -124,18 +124,18 @@ impl StorageFaults {
         self.inject_for_matching_keys(operation, "", 0, times, fault);
     }
 
-    /// Injects `fault` into requests of the kind `operation` whose key contains `key_part`. The first `requests_spared_first` such requests are
-    /// spared, and the next `faulty_requests` get the fault.
+    /// Injects `fault` into requests of the kind `operation` whose key contains `key_substring`. The first `requests_to_skip` such
+    /// requests are spared, and the next `requests_to_affect` get the fault.
     pub fn inject_for_matching_keys(
         &self,
         operation: StorageOperation,
-        key_part: &str,
-        requests_spared_first: usize,
-        faulty_requests: usize,
+        key_substring: &str,
+        requests_to_skip: usize,
+        requests_to_affect: usize,
         fault: StorageFault,
     ) {
-        let when = When::Between { skip: requests_spared_first, times: faulty_requests };
-        self.add(Plan { operations: vec![operation], key_part: key_part.to_owned(), fault, when, matched: 0 });
+        let when = When::Between { skip: requests_to_skip, times: requests_to_affect };
+        self.add(Plan { operations: vec![operation], key_part: key_substring.to_owned(), fault, when, matched: 0 });
     }
 
     /// Removes all planned faults.

@@ -37,6 +37,7 @@ pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConf
 pub use disk::FreeSpaceLevel;
 pub use error::StorageError;
 pub use leftovers::remove_unfinished_files;
+pub use numbered::{DocumentUpdate, VersionWriteOutcome};
 pub use numbered::{DocumentVersionId, VersionedTenantDocument};
 pub use probe::{BUCKET_VERSIONING_WARNING, StoreFeatureCheck};
 pub use retry::RetryPolicy;

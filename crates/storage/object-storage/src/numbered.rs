@@ -17,7 +17,7 @@ const FORMAT: u32 = 1;
 /// Maximum number of attempts to read or change a document while other writers change it too.
 const ATTEMPTS_MAX: usize = 16;
 /// How long an old version of a document is kept after the next version was written.
-const KEEP: Duration = Duration::from_secs(600);
+const OLD_VERSION_RETENTION: Duration = Duration::from_secs(600);
 /// Maximum number of old versions of a document that are deleted after one change.
 const SWEEP_MAX: usize = 1000;
 
@@ -51,6 +51,24 @@ pub struct DocumentVersionId {
     writer: String,
 }
 
+/// What the callback of [`VersionedTenantDocument::update`] has decided.
+#[derive(Debug)]
+pub struct DocumentUpdate<T, R> {
+    /// The content of the next version, or `None` to leave the document unchanged.
+    pub new_content: Option<T>,
+    /// The value that `update` returns to its caller.
+    pub return_value: R,
+}
+
+/// The result of [`VersionedTenantDocument::write_next_version`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VersionWriteOutcome {
+    /// The content is stored as this version.
+    Written(DocumentVersionId),
+    /// The content was not stored, because another writer created the next version first.
+    Conflict,
+}
+
 /// Reads and changes a small JSON document that each tenant has, such as its settings. Each change writes a new numbered version, and is
 /// retried if another writer was faster.
 #[derive(Debug)]
@@ -78,7 +96,7 @@ impl<T> Clone for VersionedTenantDocument<T> {
 impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     /// How long after a read [`has_newer_version`](Self::has_newer_version) reliably detects changes to the document. After that time, read
     /// the document's newest version again.
-    pub const MAX_CACHE_AGE: Duration = Duration::from_secs(KEEP.as_secs() / 2);
+    pub const MAX_CACHE_AGE: Duration = Duration::from_secs(OLD_VERSION_RETENTION.as_secs() / 2);
 
     /// Creates a handle to a document whose versions are stored in `tenants/<tenant>/<folder>/`. Error messages call the document
     /// `display_name`.
@@ -131,7 +149,10 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     where
         T: Default,
     {
-        self.update(tenant, move |mut content| ready(change(&mut content).map(|()| (Some(content), ())))).await
+        self.update(tenant, move |mut content| {
+            ready(change(&mut content).map(|()| DocumentUpdate { new_content: Some(content), return_value: () }))
+        })
+        .await
     }
 
     /// Reads the newest version of the document, passes its content to `make_next_content`, and writes the result as a new version. If
@@ -141,14 +162,14 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     pub async fn update<R, F>(&self, tenant: &TenantId, make_next_content: impl Fn(T) -> F) -> Result<R, StatusError>
     where
         T: Default,
-        F: Future<Output = Result<(Option<T>, R), StatusError>>,
+        F: Future<Output = Result<DocumentUpdate<T, R>, StatusError>>,
     {
         for _ in 0..ATTEMPTS_MAX {
             let (place, content) = self.read_newest(tenant).await?.unwrap_or_default();
-            let (content, result) = make_next_content(content).await?;
-            let Some(content) = content else { return Ok(result) };
-            if self.write_next_version(&place, tenant, &content).await?.is_some() {
-                return Ok(result);
+            let DocumentUpdate { new_content, return_value } = make_next_content(content).await?;
+            let Some(content) = new_content else { return Ok(return_value) };
+            if self.write_next_version(&place, tenant, &content).await? != VersionWriteOutcome::Conflict {
+                return Ok(return_value);
             }
         }
         Err(StatusError::unavailable(format!(
@@ -157,14 +178,13 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
         )))
     }
 
-    /// Writes `content` as the version that follows `previous_version`. Returns `None` if another writer was faster. After an error, the
-    /// version may or may not have been written.
+    /// Writes `content` as the version that follows `previous_version`. After an error, the version may or may not have been written.
     pub async fn write_next_version(
         &self,
         previous_version: &DocumentVersionId,
         tenant: &TenantId,
         content: &T,
-    ) -> Result<Option<DocumentVersionId>, StatusError> {
+    ) -> Result<VersionWriteOutcome, StatusError> {
         let own = DocumentVersionId {
             number: previous_version.number.saturating_add(1),
             writer: format!("{:032x}", self.clock.random()),
@@ -179,10 +199,10 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
         // Read the object back to see who wrote it. The put's result is not reliable: if its response was lost, the retry reports that the
         // object already exists.
         if self.read(&key).await?.is_none_or(|state| state.writer != own.writer) {
-            return Ok(None);
+            return Ok(VersionWriteOutcome::Conflict);
         }
         self.confirm_and_sweep(tenant, &own).await?;
-        Ok(Some(own))
+        Ok(VersionWriteOutcome::Written(own))
     }
 
     /// Checks that the version just written (`own`) is the newest, or that the next version builds on it. Then deletes old versions of the
@@ -201,7 +221,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
                 return Err(StatusError::unavailable(why));
             }
         }
-        let before_ms = self.clock.unix_nanos() / 1_000_000 - KEEP.as_millis() as i64;
+        let before_ms = self.clock.unix_nanos() / 1_000_000 - OLD_VERSION_RETENTION.as_millis() as i64;
         let is_old =
             |(number, entry): &(u64, StoredObjectMetadata)| *number < own.number && entry.last_modified_ms < before_ms;
         // Delete a version only if the version that replaced it is old enough. Its own age does not matter, because readers may have relied

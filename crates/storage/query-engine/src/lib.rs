@@ -40,6 +40,7 @@ pub use block_plan::{BlockReadPlan, PartitionSubsetView, query_needs_symbols};
 pub use execute::{execute_query, execute_query_with_cache};
 pub use merge::PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
+pub use result_cache::CacheLookupCounts;
 pub use result_cache::{CacheKey, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
 pub use service_sum::FinishedSum;
 pub use service_sum::{MergedProfileBuilder, ServiceCostsPerStack};

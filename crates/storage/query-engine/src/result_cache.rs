@@ -91,6 +91,15 @@ struct Access {
     now: Duration,
 }
 
+/// How often one query found the sum of a partition's samples in the cache. Lookups of other results are not counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CacheLookupCounts {
+    /// The number of partitions whose sum was cached.
+    pub hits: u64,
+    /// The number of partitions whose samples the query had to add up.
+    pub misses: u64,
+}
+
 #[derive(Debug, Default)]
 struct SumCounts {
     computed: AtomicU64,
@@ -208,14 +217,12 @@ impl QueryCacheHandle {
         self.access.as_ref().is_some_and(|access| access.cache.0.lock().can_hold(bytes))
     }
 
-    /// Returns for how many partitions this query had to add up the samples, because their sum was not cached.
-    pub fn partition_sum_cache_miss_count(&self) -> u64 {
-        self.counts.computed.load(Ordering::Relaxed)
-    }
-
-    /// Returns for how many partitions this query found the sum of the samples in the cache.
-    pub fn partition_sum_cache_hit_count(&self) -> u64 {
-        self.counts.reused.load(Ordering::Relaxed)
+    /// Returns how often this query found the sum of a partition's samples in the cache, and how often it did not.
+    pub fn hits_and_misses(&self) -> CacheLookupCounts {
+        CacheLookupCounts {
+            hits: self.counts.reused.load(Ordering::Relaxed),
+            misses: self.counts.computed.load(Ordering::Relaxed),
+        }
     }
 
     pub(crate) fn record_sum_lookup(&self, is_reused: bool) {

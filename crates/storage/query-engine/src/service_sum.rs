@@ -70,10 +70,10 @@ struct GrowingSum {
 }
 
 impl MergedProfileBuilder {
-    /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `bytes_max` bytes. Returns `None`
-    /// if the query needs more detail than one total value per stack. Also returns `None` if other queries are unlikely to reuse the
+    /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `memory_bytes_max` bytes.
+    /// Returns `None` if the query needs more detail than one total value per stack, or if other queries are unlikely to reuse the
     /// result.
-    pub fn for_query(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
+    pub fn for_query(query: &PartialQuery, range: TimeRange, memory_bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
         let filter = query.sample_filter()?;
         let is_one_sum = match query {
@@ -99,7 +99,7 @@ impl MergedProfileBuilder {
             go_pgo: None,
             shown: None,
         });
-        Some(Self { query, series, bytes_max, growing: Mutex::default() })
+        Some(Self { query, series, bytes_max: memory_bytes_max, growing: Mutex::default() })
     }
 
     /// Returns the query that selects the samples to add up, and that reads their symbols. Callers use it as the cache key of the result,

@@ -107,20 +107,20 @@ impl Default for ProfileComparisonOptions {
 pub fn compare_profile_sets(
     baseline_and_candidate: [&ComparisonSide; 2],
     sample_counts: &ComparisonTable,
-    context: &ComparisonParameters,
+    parameters: &ComparisonParameters,
     options: &ProfileComparisonOptions,
 ) -> Comparison {
     let ProfileComparisonOptions { by, confidence, limit, same_load, change_min, .. } = *options;
-    let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, context, same_load) };
+    let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, parameters, same_load) };
     let data = DataShape::of(baseline_and_candidate, sample_counts, &found);
-    let subject = context.cost.unwrap_or(MeasuredResource::Cpu);
+    let subject = parameters.cost.unwrap_or(MeasuredResource::Cpu);
     let contrast = (!data.is_state).then(|| prepare_contrast(sample_counts, &found, subject, data.has_history));
     // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
     let total_noise = same_load.then(|| measure_total(baseline_and_candidate, sample_counts));
 
-    let work = estimate_work(sample_counts, context, &found, data, contrast.as_ref(), total_noise);
+    let work = estimate_work(sample_counts, parameters, &found, data, contrast.as_ref(), total_noise);
     let noise = Noise::measure(baseline_and_candidate, &work, total_noise, data.is_state);
-    let comparisons = 1.0 + context.other_comparisons as f64;
+    let comparisons = 1.0 + parameters.other_comparisons as f64;
     let tests = [OWN, TOTAL].map(|by| noise.test_all(by, comparisons));
 
     let whole = if found.baseline.value > 0.0 { found.baseline.value } else { found.candidate.value };
@@ -130,7 +130,7 @@ pub fn compare_profile_sets(
         found.functions = rows.list_all();
     }
     if let Some(total_change) = found.total_change {
-        found.work = state_work(&work, context.cost, noise.process_weight, confidence).filter(|_| !same_load);
+        found.work = state_work(&work, parameters.cost, noise.process_weight, confidence).filter(|_| !same_load);
         let precise_work = found.work.filter(|work| work.is_precise());
         found.work_change = if same_load { Some(0.0) } else { precise_work.map(|work| round(work.change)) };
         found.same_work_change = found.work_change.map(|work| (total_change - work) / (1.0 + work));
@@ -139,9 +139,9 @@ pub fn compare_profile_sets(
         }
     }
 
-    let contrast = contrast.as_ref().zip(context.cost);
+    let contrast = contrast.as_ref().zip(parameters.cost);
     let can_judge = data.is_testable && contrast.is_some_and(|(contrast, _)| contrast.find_obstacle().is_none());
-    let is_release = can_judge && is_release(&found, context);
+    let is_release = can_judge && is_release(&found, parameters);
     let review = Review { work: &work, tests: &tests, contrast, is_release, change_min, whole };
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));

@@ -8,6 +8,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError, TenantId, TenantLife, TimeRange};
+use flamelake_object_storage::DocumentUpdate;
 use futures::future::try_join_all;
 
 use super::blocks::{BlockCounter, days_of, list_blocks_of_day, to_day};
@@ -122,7 +123,7 @@ impl AdminService {
                     return Err(StatusError::unavailable(why));
                 }
                 let after = self.count_month(life, &state, month, count, before.clone()).await?;
-                Ok(((after.days != before.days).then_some(after), ()))
+                Ok(DocumentUpdate { new_content: (after.days != before.days).then_some(after), return_value: () })
             };
             self.deps.directory.statements(month, life).update(tenant, update).await?;
         }

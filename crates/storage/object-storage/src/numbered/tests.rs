@@ -57,7 +57,8 @@ async fn a_suspended_writer_that_reuses_a_deleted_number_gets_an_error() {
         assert!(error.message.contains("may not have been saved"), "{error}");
     }
     assert_eq!(read(&words, &a).await, (6, "123456".to_owned()));
-    assert_eq!(words.write_next_version(&places[2], &a, &Content::default()).await.unwrap(), None, "4 is there");
+    let outcome = words.write_next_version(&places[2], &a, &Content::default()).await.unwrap();
+    assert_eq!(outcome, VersionWriteOutcome::Conflict, "4 is there");
     add(&words, &a, "7").await;
     assert_eq!(read(&words, &a).await, (7, "1234567".to_owned()));
 }

@@ -80,7 +80,8 @@ impl<'a> StackFilterLocationMatcher<'a> {
     pub const SCRATCH_BYTES_PER_STACK: usize = 64;
 
     /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetailLevel::Locations).
-    pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service_name: &'a str) -> Self {
+    /// `profiled_service` is the name of the service, which is needed to recognise its own code.
+    pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, profiled_service: &'a str) -> Self {
         let unless = |action: StackRuleAction, flag: u32| {
             if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag }
         };
@@ -91,7 +92,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
         Self {
             symbols,
             filter,
-            service: service_name,
+            service: profiled_service,
             needs_origins: filter.needs_own_vs_library_classification(),
             given,
             stacks,

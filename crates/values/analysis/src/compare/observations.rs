@@ -78,10 +78,10 @@ impl ComparisonSide {
     }
 
     /// Chooses up to eight processes whose call stacks will be read separately, and returns their fingerprints (ids). The choice covers the
-    /// range from the costliest process to the cheapest, and skips processes that also occur in `compared_with`. The limit keeps a
+    /// range from the costliest process to the cheapest, and skips processes that also occur in `other_side`. The limit keeps a
     /// comparison fast even for a large fleet.
-    pub fn choose_representative_processes(&self, compared_with: &Self) -> BTreeSet<ProcessFingerprint> {
-        let mut own = self.own_processes(compared_with);
+    pub fn choose_representative_processes(&self, other_side: &Self) -> BTreeSet<ProcessFingerprint> {
+        let mut own = self.own_processes(other_side);
         if own.len() < 2 {
             return BTreeSet::new();
         }

@@ -53,9 +53,9 @@ impl LoadAdjustedChange {
 }
 
 impl Comparison {
-    /// Returns the summary of the comparison in a few sentences. `quote_name` escapes the names of functions and versions for the caller's
-    /// output format.
-    pub fn summarise(&self, quote_name: impl Fn(&str) -> String) -> String {
+    /// Returns the summary of the comparison in a few sentences. `escape_for_output` escapes the names of functions and versions for
+    /// the caller's output format.
+    pub fn summarise(&self, escape_for_output: impl Fn(&str) -> String) -> String {
         let Some(total) = self.total_change else {
             return match (self.baseline.profiles, self.candidate.profiles) {
                 (0, 0) => "Neither side has profiles.".to_owned(),
@@ -66,16 +66,16 @@ impl Comparison {
         };
         let mut sentences = vec![format!("Total {}{}.", format_percent_change(total), self.describe_denominator())];
         sentences.extend(self.describe_filter().map(|filter| format!("The {filter}.")));
-        let doubt = self.doubt.as_ref().map(|it| describe_doubt(&quote_name(&it.function), it.relative));
-        let suspicion = self.suspicion.as_ref().map(|suspicion| self.state_suspicion(suspicion, &quote_name));
+        let doubt = self.doubt.as_ref().map(|it| describe_doubt(&escape_for_output(&it.function), it.relative));
+        let suspicion = self.suspicion.as_ref().map(|suspicion| self.state_suspicion(suspicion, &escape_for_output));
 
         if let Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, detail, explanation, .. }) =
             &self.release
         {
-            let explanation = explanation.describe(function, &quote_name);
+            let explanation = explanation.describe(function, &escape_for_output);
             // Mention the suspected regression before the proven one. A comparison has both only if the suspected one is larger.
             sentences.extend(suspicion);
-            sentences.push(format!("This is a regression: {} {detail}{explanation}.", quote_name(function)));
+            sentences.push(format!("This is a regression: {} {detail}{explanation}.", escape_for_output(function)));
             sentences.extend(doubt);
             return sentences.join(" ");
         }
@@ -87,20 +87,20 @@ impl Comparison {
             (None, false) => "For the same work",
         };
         sentences.extend(doubt.or_else(|| self.state_work()));
-        sentences.extend(self.describe_cost(&quote_name).map(|cost| format!("{opening}, {cost}.")));
+        sentences.extend(self.describe_cost(&escape_for_output).map(|cost| format!("{opening}, {cost}.")));
         if let Some(RegressedFunction {
             function,
             explanation: Some(CostGrowthExplanation { place: Some(place), .. }),
             ..
         }) = self.regressions.iter().flatten().next()
         {
-            sentences.push(format!("For {}, see {}.", quote_name(function), quote_name(&place.to_string())));
+            sentences.push(format!("For {}, see {}.", escape_for_output(function), escape_for_output(&place.to_string())));
         }
         sentences.extend(suspicion);
         if self.tested == 0 {
             sentences.push("There are too few profiles to rule out chance.".to_owned());
         }
-        sentences.extend(self.state_pass(&quote_name));
+        sentences.extend(self.state_pass(&escape_for_output));
         if self.may_be_slower_as_a_whole() {
             sentences.push("Profiles cannot tell more work from code that became slower as a whole.".to_owned());
         }
