@@ -152,7 +152,7 @@ async fn survives_the_loss_of_etcd_and_of_the_bucket() -> anyhow::Result<()> {
     run.wait_briefly().await;
     run.cluster.s3.kill();
     tokio::time::sleep(MEMBER_LOSS_DELAY).await;
-    ensure!(run.cluster.s3.restart_and_check_ready()?, "the S3 server does not come back");
+    run.cluster.s3.restart_and_check_ready()?;
     run.expect_available("bucket back").await?;
     let victim = run.any(&INGESTERS);
     run.cluster.server(victim).kill_and_restart().await?;

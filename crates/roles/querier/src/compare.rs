@@ -102,7 +102,7 @@ impl Querier {
         let mut setup = ComparisonParameters { unit, has_two_selections, cost, ..ComparisonParameters::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.typical_value_per_sample();
-        let mut table = run_blocking(move || ComparisonTable::new(&[old, new], usual_sample)).await?;
+        let mut table = run_blocking(move || ComparisonTable::new(&old, &new, usual_sample)).await?;
         let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;

@@ -60,19 +60,23 @@ impl S3Server {
             let port = free_port();
             let mut server =
                 Self { program: program.clone(), folder: folder.to_owned(), port, tls: tls.clone(), child: None };
-            if server.restart_and_check_ready()? {
+            if server.try_start()? {
                 return Ok(Some(server));
             }
         }
         Err(io::Error::other("the S3 test server versitygw failed to start"))
     }
 
-    /// Restarts the server after [`kill`](Self::kill), with the same folder and port. Returns false if it exits or does
-    /// not start listening in time.
+    /// Restarts the server after [`kill`](Self::kill), with the same folder and port, and waits until it listens.
     ///
     /// # Errors
-    /// If the process cannot be spawned.
-    pub fn restart_and_check_ready(&mut self) -> io::Result<bool> {
+    /// If the process cannot be spawned, exits, or does not start listening in time.
+    pub fn restart_and_check_ready(&mut self) -> io::Result<()> {
+        if self.try_start()? { Ok(()) } else { Err(io::Error::other("the S3 server does not come back")) }
+    }
+
+    /// Spawns the server. Returns false if it exits or does not start listening in time.
+    fn try_start(&mut self) -> io::Result<bool> {
         let tls = self.tls.iter().flat_map(|own| [Path::new("--cert"), &own.certificate, Path::new("--key"), &own.key]);
         let child = Command::new(&self.program)
             .args(["--access", TEST_S3_ACCESS_KEY, "--secret", TEST_S3_SECRET_KEY, "--quiet"])

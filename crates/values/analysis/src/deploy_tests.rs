@@ -119,7 +119,7 @@ impl Deploy {
         };
         let selected = parts.each_ref().map(|part| self.select(part));
         let trees = selected.each_ref().map(|profiles| vec![(self.merge(profiles).into(), 1.0)]);
-        let mut table = ComparisonTable::new(&trees, setup.typical_value_per_sample());
+        let mut table = ComparisonTable::new(&trees[0], &trees[1], setup.typical_value_per_sample());
         for (side, profiles) in selected.iter().enumerate() {
             let mut by_time = profiles.clone();
             by_time.sort_by_key(|profile| profile.at_ms);

@@ -35,16 +35,16 @@ pub struct TopRows<T> {
 }
 
 impl FunctionCostTable {
-    /// Adds the self and total cost of each function in `sample_sums` to the table. `profile_weight` is the factor that converts these
-    /// sums of stored values to a rate or an average, such as cores.
-    pub fn add_function_costs(&mut self, sample_sums: &SelfAndTotalByFunction, profile_weight: ProfileWeight) {
+    /// Adds the self and total cost of each function in `sums_by_function` to the table. `profile_weight` is the factor that converts
+    /// these sums of stored values to a rate or an average, such as cores.
+    pub fn add_function_costs(&mut self, sums_by_function: &SelfAndTotalByFunction, profile_weight: ProfileWeight) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
             own: SampleCost::from_sample_sum_and_multiplier(own, profile_weight),
             total: SampleCost::from_sample_sum_and_multiplier(total, profile_weight),
         };
-        let rows = sample_sums.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
+        let rows = sums_by_function.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
         self.own += SampleCost::from_sample_sum_and_multiplier(
-            sample_sums.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
+            sums_by_function.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
             profile_weight,
         );
         // The rows are sorted by name. So if the table is still empty, build its map from them in one step, without a look-up per row.
@@ -78,7 +78,7 @@ impl FunctionCostTable {
         selector: &FunctionSelector,
         rank_by: SelfOrTotal,
         max_rows: usize,
-        total_cost: &AggregatedProfileValue,
+        total_for_shares: &AggregatedProfileValue,
     ) -> TopRows<FunctionRow> {
         let mut ranked: Vec<(&String, &SelfAndTotalCost)> =
             self.costs.iter().filter(|(name, _)| selector.matches(name)).collect();
@@ -99,8 +99,8 @@ impl FunctionCostTable {
         ranked.sort_unstable_by(order);
         let row = |(name, costs): &(&String, &SelfAndTotalCost)| FunctionRow {
             function: (*name).clone(),
-            own: costs.own.with_share_of(total_cost),
-            total: costs.total.with_share_of(total_cost),
+            own: costs.own.with_share_of(total_for_shares),
+            total: costs.total.with_share_of(total_for_shares),
             ..FunctionRow::default()
         };
         TopRows { rows: ranked.iter().map(row).collect(), found }
@@ -108,7 +108,7 @@ impl FunctionCostTable {
 
     /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0;
     /// [`add_service_counts_to_rows`] fills it.
-    pub fn rank_packages(&self, max_rows: usize, total_cost: &AggregatedProfileValue) -> TopRows<PackageRow> {
+    pub fn rank_packages(&self, max_rows: usize, total_for_shares: &AggregatedProfileValue) -> TopRows<PackageRow> {
         let mut packages: BTreeMap<&str, SampleCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             *packages.entry(package_of(name)).or_default() += costs.own;
@@ -117,7 +117,7 @@ impl FunctionCostTable {
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(name, cost): &(&str, SampleCost)| PackageRow {
             package: (*name).to_owned(),
-            own: cost.with_share_of(total_cost),
+            own: cost.with_share_of(total_for_shares),
             services: 0,
         };
         TopRows { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
@@ -125,7 +125,10 @@ impl FunctionCostTable {
 
     /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
     /// `shop!0x1a2b`.
-    pub fn rank_binaries_without_symbols(&self, total_cost: &AggregatedProfileValue) -> Vec<BinaryWithoutSymbolsRow> {
+    pub fn rank_binaries_without_symbols(
+        &self,
+        total_for_shares: &AggregatedProfileValue,
+    ) -> Vec<BinaryWithoutSymbolsRow> {
         let mut binaries: BTreeMap<&str, SampleCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             let parts = name.rsplit_once("!0x").filter(|(_, address)| address.bytes().all(|it| it.is_ascii_hexdigit()));
@@ -138,7 +141,7 @@ impl FunctionCostTable {
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
         let row = |(binary, cost): (&str, SampleCost)| BinaryWithoutSymbolsRow {
             binary: binary.to_owned(),
-            own: cost.with_share_of(total_cost),
+            own: cost.with_share_of(total_for_shares),
             command: format!("flamelake debuginfo upload {}", quote_for_shell(&format!("./{binary}"))),
         };
         ranked.into_iter().take(BINARIES_MAX).map(row).collect()

@@ -94,16 +94,18 @@ pub struct SkippedBenchmark {
 
 /// Judges the runs of the old and of the new build.
 pub fn compare_benchmark_runs(
-    mut old_and_new_runs: [Vec<BenchmarkRun>; 2],
-    setup: &BenchmarkCheckSettings,
+    old_runs: Vec<BenchmarkRun>,
+    new_runs: Vec<BenchmarkRun>,
+    settings: &BenchmarkCheckSettings,
 ) -> BenchmarkCheckReport {
+    let mut old_and_new_runs = [old_runs, new_runs];
     let skipped = drop_stray_files(&mut old_and_new_runs);
     let files = old_and_new_runs.each_ref().map(Vec::len);
-    let mut report = BenchmarkCheckReport { bound: setup.bound, skipped, files, ..BenchmarkCheckReport::default() };
-    let subject = MeasuredResource::from_profile_type(&setup.profile_type)
+    let mut report = BenchmarkCheckReport { bound: settings.bound, skipped, files, ..BenchmarkCheckReport::default() };
+    let subject = MeasuredResource::from_profile_type(&settings.profile_type)
         .filter(|subject| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(subject));
     let mut comparison_setup = ComparisonParameters {
-        unit: setup.unit.clone(),
+        unit: settings.unit.clone(),
         has_two_selections: true,
         cost: subject,
         ..Default::default()
@@ -113,8 +115,8 @@ pub fn compare_benchmark_runs(
     let common = report.keep_comparable(all);
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for benchmark in common {
-        let comparison = compare_runs(&benchmark, setup, &comparison_setup);
-        let outcome = comparison.check_cost_growth_limit(setup.bound);
+        let comparison = compare_runs(&benchmark, settings, &comparison_setup);
+        let outcome = comparison.check_cost_growth_limit(settings.bound);
         let function = match outcome {
             RegressionCheckOutcome::Slower(failure) => {
                 failure.function.or(comparison.suspicion.as_ref().map(|it| &*it.function))
@@ -125,7 +127,7 @@ pub fn compare_benchmark_runs(
         let outcome = outcome.name();
         report.benchmarks.push(BenchmarkReport { name: benchmark.name, outcome, function, comparison });
     }
-    report.benchmarks.sort_by(|left, right| order_worst_first(left, right, setup.bound));
+    report.benchmarks.sort_by(|left, right| order_worst_first(left, right, settings.bound));
     report
 }
 
@@ -185,7 +187,7 @@ fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64
 
 fn compare_runs(
     benchmark: &Benchmark,
-    setup: &BenchmarkCheckSettings,
+    settings: &BenchmarkCheckSettings,
     comparison_setup: &ComparisonParameters,
 ) -> Comparison {
     let merge = |runs: &Vec<BenchmarkRun>| {
@@ -193,19 +195,19 @@ fn compare_runs(
         runs.iter().for_each(|run| all.merge(&run.filtered));
         vec![(all.into(), 1.0)]
     };
-    let mut table =
-        ComparisonTable::new(&benchmark.runs.each_ref().map(merge), comparison_setup.typical_value_per_sample());
-    table.set_application_functions(setup.own_code.clone());
+    let [baseline, candidate] = benchmark.runs.each_ref().map(merge);
+    let mut table = ComparisonTable::new(&baseline, &candidate, comparison_setup.typical_value_per_sample());
+    table.set_application_functions(settings.own_code.clone());
     for (side, runs) in benchmark.runs.iter().enumerate() {
         runs.iter().for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1));
     }
-    let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], setup));
+    let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], settings));
     let options = ProfileComparisonOptions { same_load: true, ..ProfileComparisonOptions::default() };
     compare_profile_sets(sides.each_ref(), &table, comparison_setup, &options)
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettings) -> ComparisonSide {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkCheckSettings) -> ComparisonSide {
     let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
@@ -214,15 +216,15 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], setup: &BenchmarkCheckSettin
     let sum: f64 = processes.iter().map(|process| process.sum).sum();
     let unfiltered_sum: f64 = runs.iter().map(|run| run.whole.total() as f64).sum();
     let mean = sum / runs.len() as f64;
-    let value = if setup.is_state { mean } else { sum };
+    let value = if settings.is_state { mean } else { sum };
     let reading = AggregatedProfileValue {
         sum: sum as i64,
         profiles: runs.len() as u64,
         processes: 1.0,
-        measure: if setup.is_state { AggregationMethod::Average } else { AggregationMethod::Sum },
+        measure: if settings.is_state { AggregationMethod::Average } else { AggregationMethod::Sum },
         value,
-        value_unit: setup.unit.clone(),
-        text: format_aggregated_value(value, &setup.unit),
+        value_unit: settings.unit.clone(),
+        text: format_aggregated_value(value, &settings.unit),
         per_process: mean,
         together: value,
         ..AggregatedProfileValue::default()

@@ -249,16 +249,16 @@ pub fn resolve_profile_types(
     }
 }
 
-/// Returns the profile type ID that most agents use for the kind of measurement `kind_name`, such as `memory`. If the name is
+/// Returns the profile type ID that most agents use for the kind of measurement `measurement_name`, such as `memory`. If the name is
 /// unknown, returns the ID of CPU time.
-pub fn most_common_profile_type(kind_name: &str) -> &'static str {
-    Known::named(kind_name).unwrap_or(&KNOWN[0]).usual
+pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
+    Known::named(measurement_name).unwrap_or(&KNOWN[0]).usual
 }
 
-/// Checks whether `stored_types` lack the well-known kind of measurement `kind_name`, such as `memory`. If so, returns the profile
+/// Checks whether `stored_types` lack the well-known kind of measurement `measurement_name`, such as `memory`. If so, returns the profile
 /// type ID that most agents use for it.
-pub fn default_profile_type_if_absent(kind_name: &str, stored_types: &[String]) -> Option<&'static str> {
-    Known::named(kind_name)
+pub fn default_profile_type_if_absent(measurement_name: &str, stored_types: &[String]) -> Option<&'static str> {
+    Known::named(measurement_name)
         .filter(|known| stored_types.iter().all(|id| known.rank(id).is_none()))
         .map(|known| known.usual)
 }

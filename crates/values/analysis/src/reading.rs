@@ -263,7 +263,7 @@ impl AggregatedProfileValues {
         }
         let mut periods: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.periods).collect();
         let spans = extend_to_edges(&mut periods, steps.range().end().0);
-        let (rate_unit, rate_scale) = rate_unit_and_conversion_factor(&profile_type);
+        let RateUnit { name: rate_unit, scale: rate_scale } = rate_unit_and_conversion_factor(&profile_type);
         let mut readings = Self {
             measure: if are_states { AggregationMethod::Average } else { AggregationMethod::Rate },
             unit: profile_type.sample_unit,
@@ -527,16 +527,24 @@ pub(crate) fn coverage_note(measure: AggregationMethod, covered_ms: f64, range_m
     (covered_ms < range_ms * COVERED_PART_MIN).then(|| QueryResultCaveat::new("partial_coverage", text))
 }
 
-/// Returns the unit in which a profile type's rate is shown, such as `cores`. Also returns the factor that converts a stored value per
-/// second to that unit.
-pub fn rate_unit_and_conversion_factor(profile_type: &ProfileType) -> (String, f64) {
+/// The unit in which the rate of a profile type is shown.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RateUnit {
+    /// The name of the unit, such as `cores` or `bytes/s`.
+    pub name: String,
+    /// The factor that converts a stored value per second to this unit. For example, it is 1e-9 for nanoseconds per second to cores.
+    pub scale: f64,
+}
+
+/// Returns the unit in which a profile type's rate is shown, such as `cores`.
+pub fn rate_unit_and_conversion_factor(profile_type: &ProfileType) -> RateUnit {
     let seconds = match profile_type.sample_unit.as_str() {
         "nanoseconds" => 1e-9,
         "microseconds" => 1e-6,
         "milliseconds" => 1e-3,
         "seconds" => 1.0,
-        "" => return ("count/s".to_owned(), 1.0),
-        unit => return (format!("{unit}/s"), 1.0),
+        "" => return RateUnit { name: "count/s".to_owned(), scale: 1.0 },
+        unit => return RateUnit { name: format!("{unit}/s"), scale: 1.0 },
     };
     let is_cpu = |name: &str| name.contains("cpu") && !name.contains("off");
     // The sample types `samples` and `time` do not say whether CPU time was measured. In that case, decide by the profile's name, such as
@@ -544,7 +552,8 @@ pub fn rate_unit_and_conversion_factor(profile_type: &ProfileType) -> (String, f
     let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time")
         && !profile_type.period_type.starts_with("wall");
     let is_cpu = is_cpu(&profile_type.sample_type) || (is_unnamed && is_cpu(&profile_type.name));
-    (if is_cpu { "cores" } else { "seconds/s" }.to_owned(), seconds)
+    let name = if is_cpu { "cores" } else { "seconds/s" };
+    RateUnit { name: name.to_owned(), scale: seconds }
 }
 
 #[cfg(test)]

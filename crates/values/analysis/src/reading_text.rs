@@ -28,8 +28,8 @@ pub fn format_aggregation_details(aggregate: &AggregatedProfileValue, sample_uni
 }
 
 /// Whether a value is the average of several processes, which users may mistake for their sum.
-pub fn is_average_of_several_processes(reading: &AggregatedProfileValue) -> bool {
-    reading.measure == AggregationMethod::Average && reading.processes > ONE_PROCESS_MAX
+pub fn is_average_of_several_processes(value: &AggregatedProfileValue) -> bool {
+    value.measure == AggregationMethod::Average && value.processes > ONE_PROCESS_MAX
 }
 
 /// Returns the whole number that represents a result in the profile type's own unit, such as bytes or nanoseconds. For an average, such as

@@ -91,7 +91,12 @@ pub(super) fn position(by: SelfOrTotal) -> usize {
 impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
     /// weight beside it. `typical_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
-    pub fn new(baseline_and_candidate: &[Vec<(CallTreeSet, ProfileWeight)>; 2], typical_value_per_sample: f64) -> Self {
+    pub fn new(
+        baseline_trees_and_weights: &[(CallTreeSet, ProfileWeight)],
+        candidate_trees_and_weights: &[(CallTreeSet, ProfileWeight)],
+        typical_value_per_sample: f64,
+    ) -> Self {
+        let baseline_and_candidate = [baseline_trees_and_weights, candidate_trees_and_weights];
         let mut paths = CallPathInterner::default();
         let mut sums = [vec![0_i64], vec![0]];
         let mut shares = [vec![0.0], vec![0.0]];

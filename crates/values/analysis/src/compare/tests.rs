@@ -225,7 +225,7 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!(rare_alone.unjudged.iter().map(|one| one.reason.as_str()).collect::<Vec<_>>(), [reason]);
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
-    let table = ComparisonTable::new(&Default::default(), 1.0);
+    let table = ComparisonTable::new(&[], &[], 1.0);
     let nothing = super::compare_profile_sets(
         [&ComparisonSide::default(); 2],
         &table,

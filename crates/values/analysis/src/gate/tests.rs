@@ -39,7 +39,7 @@ fn read_build(build: &str) -> Vec<BenchmarkRun> {
 }
 
 fn judge_recorded(old: &str, new: &str) -> BenchmarkCheckReport {
-    compare_benchmark_runs([read_build(old), read_build(new)], &setup())
+    compare_benchmark_runs(read_build(old), read_build(new), &setup())
 }
 
 /// Builds six runs with the given sample counts. `#` in the path and in the stacks is replaced by the number of the
@@ -92,7 +92,7 @@ fn added_and_removed_benchmarks_are_listed_and_not_judged() {
             "{text}"
         );
     }
-    let report = compare_benchmark_runs([checkout("a/#.pb", 100), checkout("b/#.pb", 300)], &setup());
+    let report = compare_benchmark_runs(checkout("a/#.pb", 100), checkout("b/#.pb", 300), &setup());
     assert!(
         report.to_markdown().starts_with("### Flamelake: cannot tell\n\nCannot tell: the builds have no benchmark")
     );
@@ -105,7 +105,7 @@ fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
     let fails = |seed: &u64| {
         runs.shuffle(&mut StdRng::seed_from_u64(*seed));
         let (old, new) = runs.split_at(runs.len() / 2);
-        !list_slower(&compare_benchmark_runs([number_files(old), number_files(new)], &setup())).is_empty()
+        !list_slower(&compare_benchmark_runs(number_files(old), number_files(new), &setup())).is_empty()
     };
     let alarms = Vec::from_iter((0..rounds).filter(fails));
     println!("equal builds with many benchmarks: {} of {rounds} fail", alarms.len());
@@ -127,7 +127,8 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
         filter.classify_code_origin("", FunctionSymbol { name, ..FunctionSymbol::default() }) == CodeOrigin::Own
     };
     let own_code = ApplicationFunctions::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
-    let report = compare_benchmark_runs(builds, &BenchmarkCheckSettings { own_code, ..setup() });
+    let [old, new] = builds;
+    let report = compare_benchmark_runs(old, new, &BenchmarkCheckSettings { own_code, ..setup() });
     assert_eq!(report.benchmarks[0].function, "github.com/sirupsen/logrus.looksValid");
 }
 
@@ -142,7 +143,7 @@ fn benchmarks_are_told_apart_by_folders_and_by_the_names_of_files() {
         ("checkout.1#.2#.cpuprofile", "render.1#.2#.cpuprofile", "checkout"),
     ] {
         let build = |tax| [checkout(slower, tax), write_runs(other, &[("main.main;main.render", 50)])].concat();
-        let report = compare_benchmark_runs([build(100), build(190)], &setup());
+        let report = compare_benchmark_runs(build(100), build(190), &setup());
         assert_eq!((list_slower(&report), report.benchmarks.len()), (vec![(name, "main.tax")], 2), "{slower}");
     }
 }
@@ -154,7 +155,8 @@ fn names_that_say_nothing_are_runs_of_one_benchmark() {
         Vec::from_iter(checkout("", tax).into_iter().zip('a'..='z').map(rename))
     };
     for builds in [[checkout("main-#.pb", 100), checkout("branch-#.pb", 190)], [lettered(100), lettered(190)]] {
-        let report = compare_benchmark_runs(builds, &setup());
+        let [old, new] = builds;
+        let report = compare_benchmark_runs(old, new, &setup());
         assert_eq!((list_slower(&report), report.benchmarks.len()), (vec![("", "main.tax")], 1));
     }
 }
@@ -163,7 +165,7 @@ fn names_that_say_nothing_are_runs_of_one_benchmark() {
 fn the_output_of_time_is_not_a_run() {
     let stray = to_run("time.txt", &["real", "user", "sys"].map(|word| (word.to_owned(), 19 * SAMPLE)));
     let build = |tax| [checkout("#.pb", tax), vec![stray.clone()]].concat();
-    let report = compare_benchmark_runs([build(100), build(190)], &setup());
+    let report = compare_benchmark_runs(build(100), build(190), &setup());
     assert_eq!((list_slower(&report), report.files), (vec![("", "main.tax")], [6, 6]));
     assert!(report.to_markdown().contains("Skipped: `time.txt` (it has no stacks"), "{}", report.to_markdown());
 }
@@ -175,7 +177,7 @@ fn another_process_is_not_new_code() {
             ["price", "tax"].map(|leaf| format!("{process}:\"python3 pool.py\";main;{leaf}"));
         write_runs("#.txt", &[(&price_stack, 200), (&tax_stack, tax)])
     };
-    let report = compare_benchmark_runs([build("process 410#", 100), build("process 420#", 160)], &setup());
+    let report = compare_benchmark_runs(build("process 410#", 100), build("process 420#", 160), &setup());
     assert_eq!(list_slower(&report), [("", "tax")]);
 }
 
@@ -186,7 +188,7 @@ fn a_filter_that_drops_most_of_the_cost_is_in_the_headline() {
         let filter = |(run, kept): (BenchmarkRun, BenchmarkRun)| BenchmarkRun { filtered: kept.whole, ..run };
         Vec::from_iter(checkout("#.pb", tax).into_iter().zip(kept).map(filter))
     };
-    let text = compare_benchmark_runs([build(100), build(175)], &BenchmarkCheckSettings { bound: 0.1, ..setup() })
+    let text = compare_benchmark_runs(build(100), build(175), &BenchmarkCheckSettings { bound: 0.1, ..setup() })
         .to_markdown();
     assert!(text.starts_with("### Flamelake: not slower (the filter left out 92 % of the cost)\n"), "{text}");
 }

@@ -47,14 +47,14 @@ impl CostGrowthExplanation {
         }
     }
 
-    /// Sets `place` to the source line that is responsible for the growth. `lines` are the costs of the function's lines in the candidate.
-    pub fn set_blamed_line(&mut self, lines: &[SourceLineCost]) {
+    /// Sets `place` to the source line that is responsible for the growth. `line_costs` has the function's lines in the candidate.
+    pub fn set_blamed_line(&mut self, line_costs: &[SourceLineCost]) {
         // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
         if matches!(self.cause, Some(LanguageRuntimeActivity::GarbageCollection | LanguageRuntimeActivity::Compilation))
         {
             return;
         }
-        let in_files = lines.iter().filter(|line| !line.place.file.is_empty());
+        let in_files = line_costs.iter().filter(|line| !line.place.file.is_empty());
         let Some(costliest) = in_files.max_by_key(|line| line.total.sum) else { return };
         let mut place = costliest.place.clone();
         // Without a responsible callee, the line that grew is unknown, because line numbers cannot be compared between builds. So point to

@@ -51,12 +51,12 @@ const OTHER_PROFILERS: &[(ProfileCategory, &str)] = &[(
     "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
 )];
 
-/// Lists the kinds of profile that the service's SDK supports but that are not in `received_topics`, each with instructions for enabling
-/// it. `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
+/// Lists the kinds of profile that the service's SDK supports but that are not in `received_categories`, each with instructions for
+/// enabling it. `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
 pub fn list_missing_profile_kinds(
     service: &str,
     sdk_label_values: &[&str],
-    received_topics: &[ProfileCategory],
+    received_categories: &[ProfileCategory],
 ) -> Vec<MissingProfileKind> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
@@ -70,7 +70,7 @@ pub fn list_missing_profile_kinds(
         };
         MissingProfileKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
     };
-    advice.iter().filter(|(topic, _)| !received_topics.contains(topic)).map(describe).collect()
+    advice.iter().filter(|(topic, _)| !received_categories.contains(topic)).map(describe).collect()
 }
 
 #[cfg(test)]

@@ -51,10 +51,10 @@ pub enum ProfileCategory {
 
 impl ProfileCategory {
     /// Returns the topic under which the service overview shows a kind of measurement.
-    pub fn from_type_group(kind: &ProfileTypeGroup) -> Self {
-        let id = &kind.types[0];
+    pub fn from_type_group(group: &ProfileTypeGroup) -> Self {
+        let id = &group.types[0];
         let is_like = |name: &str| is_same_or_similar_measurement(most_common_profile_type(name), id);
-        let unit = ProfileType::parse(id).map(|id| rate_unit_and_conversion_factor(&id).0).unwrap_or_default();
+        let unit = ProfileType::parse(id).map(|id| rate_unit_and_conversion_factor(&id).name).unwrap_or_default();
         match unit.as_str() {
             "cores" => Self::Cpu,
             "seconds/s" => Self::Waiting,
@@ -81,8 +81,8 @@ pub fn group_types_for_overview(profile_type_ids: &[String]) -> Vec<ProfileTypeG
 }
 
 /// Returns the display name of a kind of measurement.
-pub fn profile_kind_title(kind_name: &str) -> &str {
-    match kind_name {
+pub fn profile_kind_title(measurement_name: &str) -> &str {
+    match measurement_name {
         "cpu" => "CPU",
         "wall" => "Wall clock",
         "mutex" => "Mutex delay",
@@ -101,8 +101,8 @@ pub fn includes_idle_thread_time(kind: &ProfileTypeGroup) -> bool {
 }
 
 /// Whether the kind of measurement with this name, such as `mutex`, covers only the time spent waiting for locks.
-pub fn is_lock_wait_measurement(kind_name: &str) -> bool {
-    kind_name.starts_with("mutex") || kind_name.split([':', '_', '-']).any(|word| word == "lock")
+pub fn is_lock_wait_measurement(measurement_name: &str) -> bool {
+    measurement_name.starts_with("mutex") || measurement_name.split([':', '_', '-']).any(|word| word == "lock")
 }
 
 #[cfg(test)]

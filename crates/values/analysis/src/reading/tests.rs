@@ -292,7 +292,7 @@ fn a_function_has_the_weight_of_its_own_profiles() {
 
 #[test]
 fn rates_have_the_unit_of_what_was_measured() {
-    let unit = |id: &str| rate_unit_and_conversion_factor(&ProfileType::parse(id).unwrap()).0;
+    let unit = |id: &str| rate_unit_and_conversion_factor(&ProfileType::parse(id).unwrap()).name;
     let ids = [CPU, "wall:cpu:nanoseconds::", "process_cpu:wall:nanoseconds::", "off_cpu:off_cpu:nanoseconds::"];
     assert_eq!(ids.map(unit), ["cores", "cores", "seconds/s", "seconds/s"]);
     assert_eq!(["memory:alloc_space:bytes::", "process_cpu:samples:count::"].map(unit), ["bytes/s", "count/s"]);

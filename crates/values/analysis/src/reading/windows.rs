@@ -4,6 +4,7 @@
 //! The result does not depend on how processes are grouped into series. So the rates of pods that start and stop add up correctly.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::RangeInclusive;
 
 use flamelake_model::label_name;
 
@@ -50,9 +51,9 @@ impl RateWindows {
         Self { spans, windows }
     }
 
-    /// Returns the times of the first and the last push that contribute to any window. Returns `None` if no push does.
-    pub fn first_and_last_push_ms(&self) -> Option<(i64, i64)> {
-        self.spans.pushes_within(&self.windows)
+    /// Returns the time range from the first to the last push that contributes to any window. Returns `None` if no push does.
+    pub fn first_and_last_push_ms(&self) -> Option<RangeInclusive<i64>> {
+        self.spans.pushes_within(&self.windows).map(|(first_ms, last_ms)| first_ms..=last_ms)
     }
 
     /// Computes the weights for processes whose profiles are read as one sum per time bucket of `bucket_ms`. `process_indexes` refers to

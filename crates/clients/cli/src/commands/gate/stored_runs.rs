@@ -49,7 +49,8 @@ pub(super) struct Builds {
 
 impl Builds {
     pub(super) fn judge(mut self) -> BenchmarkCheckReport {
-        let mut report = compare_benchmark_runs(self.runs, &self.setup);
+        let [old_runs, new_runs] = self.runs;
+        let mut report = compare_benchmark_runs(old_runs, new_runs, &self.setup);
         report.skipped.append(&mut self.skipped);
         report.skipped.sort_by(|left, right| left.name.cmp(&right.name));
         report.skipped.dedup();

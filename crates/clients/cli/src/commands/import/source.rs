@@ -166,7 +166,7 @@ fn seconds(reading: &AggregatedProfileValue, kind: &ProfileType) -> f64 {
     match reading.measure {
         AggregationMethod::Sum => 0.0,
         AggregationMethod::Rate if reading.sum > 0 && reading.value > 0.0 => {
-            reading.sum as f64 * rate_unit_and_conversion_factor(kind).1 / reading.value
+            reading.sum as f64 * rate_unit_and_conversion_factor(kind).scale / reading.value
         }
         AggregationMethod::Rate | AggregationMethod::Average => reading.seconds,
     }

@@ -158,9 +158,10 @@ impl ProfileSource<'_> {
             (pushes, windows)
         })
         .await?;
-        let Some((first_ms, last_ms)) = windows.first_and_last_push_ms() else {
+        let Some(push_times_ms) = windows.first_and_last_push_ms() else {
             return Ok(Some(Vec::new()));
         };
+        let (first_ms, last_ms) = push_times_ms.into_inner();
 
         let after = cell_end(first_ms, cell_ms) - cell_ms;
         let until = cell_end(last_ms, cell_ms);

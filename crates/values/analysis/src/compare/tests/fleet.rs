@@ -112,7 +112,7 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
     };
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
-    let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
+    let mut table = ComparisonTable::new(&trees[0], &trees[1], subject.typical_value_per_sample());
     for (side, fleet) in fleets.into_iter().enumerate() {
         let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
         for slice in 0..TIME_SLICES_MAX {

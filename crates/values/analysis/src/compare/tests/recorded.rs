@@ -52,7 +52,7 @@ fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
         ..ComparisonParameters::default()
     };
     let trees = runs.map(|runs| vec![(merge(runs).into(), 1.0)]);
-    let mut table = ComparisonTable::new(&trees, subject.typical_value_per_sample());
+    let mut table = ComparisonTable::new(&trees[0], &trees[1], subject.typical_value_per_sample());
     let sides = [0, 1].map(|side| observe(side, runs[side]));
     for (side, runs) in runs.into_iter().enumerate() {
         runs.chunks(1).for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[merge(run).into()], 1000));

@@ -182,7 +182,7 @@ fn a_run_that_takes_longer_costs_more() {
         has_two_selections: true,
         ..ComparisonParameters::default()
     };
-    let table = ComparisonTable::new(&Default::default(), 1.0);
+    let table = ComparisonTable::new(&[], &[], 1.0);
     let found = compare_profile_sets([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));
     assert_eq!((blame(found.find_cost_growth_above(BOUND)), found.notes[0].kind.as_str()), ("total", "lengths_differ"));
