@@ -5,6 +5,7 @@ mod tables;
 use flamelake_analysis::money::Prices;
 use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, QueryResultCaveat, TimeSteps};
 use flamelake_analysis::report::AggregatedProfileReport;
+use flamelake_analysis::totals::KeyedGroupRow;
 use flamelake_analysis::totals::FilteredProfileAggregates;
 use flamelake_analysis::weighted_tree::CallTreeLimits;
 use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotal};
@@ -189,7 +190,7 @@ fn with_groups(
     report.groups_found = groups.len();
     groups.truncate(input.limit);
     check_values(groups.len(), "groups", report.timestamps.len())?;
-    for (group, mut row) in groups {
+    for KeyedGroupRow { key: group, mut row } in groups {
         if input.has(ProfileReportSection::Series) {
             row.series = totals.chart_values_by_time_step(Some(&group));
         }

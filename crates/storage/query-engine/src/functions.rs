@@ -21,7 +21,11 @@ pub(crate) async fn search_functions(
     let mut index = FunctionSearchResult::new(index_query.limit);
     for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {
-            if index_query.functions.is_match(name) && index.check_room_or_mark_truncated(name) {
+            if index_query.functions.is_match(name) {
+                if !index.has_room_for(name) {
+                    index.more = true;
+                    return;
+                }
                 let mut at = place.at.clone();
                 at.add_file(file.to_owned());
                 index.add(name, &place.service, at);

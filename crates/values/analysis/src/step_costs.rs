@@ -12,8 +12,19 @@ use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::FunctionSeriesResult;
 
 use crate::cost::{SampleCost, SelfAndTotalCost};
+use crate::reading::ProfileWeight;
 use crate::reading::TimeSteps;
 use crate::report::FunctionRow;
+
+/// How the time series of a function is computed.
+#[derive(Clone, Copy, Debug)]
+pub struct FunctionChartOptions {
+    /// If true, the row also gets the sum of the function's stored sample values in each time step (`total_sums`).
+    pub has_sample_sums: bool,
+    /// The number of time steps in the moving window over which the function's share is computed. See
+    /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
+    pub smoothing_window_steps: usize,
+}
 
 /// The cost of all samples, of each group-by group and of each function, in each time step of a chart.
 #[derive(Debug)]
@@ -40,7 +51,7 @@ impl CostsByTimeStep {
 
     /// Adds a query result, `function_series`, after multiplying its values by `profile_weight`, the factor that converts them to a rate or
     /// an average. All profiles in `function_series` must have that same weight.
-    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, profile_weight: f64) {
+    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, profile_weight: ProfileWeight) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
         for totals in function_series.totals {
@@ -71,7 +82,7 @@ impl CostsByTimeStep {
 
     /// Returns the cost over the whole time range of the samples whose group-by labels have the values in `group`. With `None`, all samples
     /// count.
-    pub fn total(&self, group: Option<&GroupByValues>) -> SampleCost {
+    pub(crate) fn total(&self, group: Option<&GroupByValues>) -> SampleCost {
         match group {
             None => self.all.iter().copied().sum(),
             Some(group) => self.groups.get(group).into_iter().flat_map(|costs| costs.values().copied()).sum(),
@@ -85,33 +96,29 @@ impl CostsByTimeStep {
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
     }
 
-    /// Fills in the self and total time series of the function in `row`. Each point is the value of `overall_value_per_step`, which covers
-    /// all selected profiles, times the function's share of the samples. If `should_fill_total_sums` is true, `row.total_sums` is
-    /// filled in too.
-    ///
-    /// The share is computed over a moving window of `smoothing_window_steps` time steps. See
-    /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
+    /// Fills in the self and total time series of the function in `row`. Each point is the value of `all_functions_series`, which covers
+    /// all selected profiles, times the function's share of the samples.
     pub fn write_time_series_into_row(
         &self,
         row: &mut FunctionRow,
-        overall_value_per_step: &[Option<f64>],
-        should_fill_total_sums: bool,
-        smoothing_window_steps: usize,
+        all_functions_series: &[Option<f64>],
+        options: FunctionChartOptions,
     ) {
+        let FunctionChartOptions { has_sample_sums, smoothing_window_steps } = options;
         let zeros = || vec![SelfAndTotalCost::default(); self.all.len()];
         let costs = self.functions.get(&row.function).cloned().unwrap_or_else(zeros);
         let all = add_rounds(self.all.iter().copied(), smoothing_window_steps);
         row.self_series = scale_series_by_share(
-            overall_value_per_step,
+            all_functions_series,
             add_rounds(costs.iter().map(|costs| costs.own), smoothing_window_steps).into_iter(),
             &all,
         );
         row.total_series = scale_series_by_share(
-            overall_value_per_step,
+            all_functions_series,
             add_rounds(costs.iter().map(|costs| costs.total), smoothing_window_steps).into_iter(),
             &all,
         );
-        if should_fill_total_sums {
+        if has_sample_sums {
             let sums = costs.iter().zip(&row.total_series).map(|(costs, value)| value.map(|_| costs.total.sum));
             row.total_sums = sums.collect();
         }
@@ -180,7 +187,8 @@ mod tests {
         (0..6).for_each(|at| costs.add_weighted_series(part("often", 109 + at * 10, 0, 10), 1.0));
         [119, 149].into_iter().for_each(|end_ms| costs.add_weighted_series(part("seldom", end_ms, 30, 30), 1.0));
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.write_time_series_into_row(&mut row, &[Some(2.0); 6], true, 3);
+        let options = FunctionChartOptions { has_sample_sums: true, smoothing_window_steps: 3 };
+        costs.write_time_series_into_row(&mut row, &[Some(2.0); 6], options);
         assert_eq!(row.self_series, [Some(1.0); 6]);
         assert_eq!(row.total_sums, [0, 30, 0, 0, 30, 0].map(|seldom| Some(seldom + 10)));
     }
@@ -192,7 +200,8 @@ mod tests {
         costs.add_weighted_series(part("a", 109, 60, 60), 1.0);
         costs.add_weighted_series(part("b", 109, 0, 10), 6.0);
         let mut row = FunctionRow { function: "f".to_owned(), ..FunctionRow::default() };
-        costs.write_time_series_into_row(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], true, 1);
+        let options = FunctionChartOptions { has_sample_sums: true, smoothing_window_steps: 1 };
+        costs.write_time_series_into_row(&mut row, &[Some(2.0), Some(2.0), Some(0.0), None], options);
         assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
         assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
         let pod = vec![Some("b".to_owned())];

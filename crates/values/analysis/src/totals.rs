@@ -33,6 +33,18 @@ pub enum IncludedSamples {
     },
 }
 
+/// The rate, average or sum in one time step of a chart, or `None` if the step has no value and the chart shows a gap.
+pub type ValueOrGap = Option<f64>;
+
+/// One row of a report's table of groups, with the key that selects the group's time series.
+#[derive(Debug)]
+pub struct KeyedGroupRow {
+    /// The values of the group-by labels that identify the group.
+    pub key: GroupByValues,
+    /// The group's row. Its time series are still empty.
+    pub row: LabelGroupRow,
+}
+
 /// The rates, averages or sums of the selected profiles, restricted to the samples that pass the query's stack or span filter.
 #[derive(Debug)]
 pub struct FilteredProfileAggregates {
@@ -48,9 +60,9 @@ impl FilteredProfileAggregates {
         self.restrict(None, self.readings.total())
     }
 
-    /// Returns one row for each combination of values of the `group_by` labels, largest value first. If the query has a stack or span
+    /// Returns one row for each combination of values of the group-by labels, largest value first. If the query has a stack or span
     /// filter, combinations without matching samples are left out.
-    pub fn rows_by_label_group(&self, group_by: &[String]) -> Vec<(GroupByValues, LabelGroupRow)> {
+    pub fn rows_by_label_group(&self, group_by_label_names: &[String]) -> Vec<KeyedGroupRow> {
         let restrict = |(group, reading): (GroupByValues, AggregatedProfileValue)| {
             let reading = self.restrict(Some(&group), reading);
             (matches!(self.samples, IncludedSamples::All) || reading.sum != 0).then_some((group, reading))
@@ -63,16 +75,16 @@ impl FilteredProfileAggregates {
         groups.sort_by(|(_, one), (_, other)| is_sum(one).cmp(&is_sum(other)).then(other.value.total_cmp(&one.value)));
         let shares = shares(&self.total(), &groups.iter().map(|(_, reading)| reading).collect::<Vec<_>>());
         let row = |((group, reading), share): ((GroupByValues, AggregatedProfileValue), f64)| {
-            let labels = group_by.iter().zip(&group).filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
+            let labels = group_by_label_names.iter().zip(&group).filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
             let row = LabelGroupRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
-            (group, row)
+            KeyedGroupRow { key: group, row }
         };
         groups.into_iter().zip(shares).map(row).collect()
     }
 
     /// Returns the rate, average or sum in each time step of the chart. `group_filter` selects the samples by the values of their group-by
     /// labels. With `None`, all groups count.
-    pub fn chart_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<Option<f64>> {
+    pub fn chart_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<ValueOrGap> {
         let series = group_filter
             .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         match &self.samples {

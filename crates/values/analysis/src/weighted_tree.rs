@@ -7,6 +7,7 @@ use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::tree::{Tree, TreeView};
 
 pub use self::calls::CallTreeLimits;
+pub use self::calls::CallTreeStart;
 use crate::report::{Flamebearer, ScaledFlameGraph};
 
 /// When profiles have different weights, the values of a flame graph are scaled to integers with this total. JavaScript adds integers of
@@ -79,10 +80,10 @@ impl WeightedCallTree {
     /// Returns a tree of integers, and the factor that converts those integers to the weighted values.
     ///
     /// If all profiles have the same weight, the integers are the plain sums of the stored values.
-    pub fn into_integer_tree_and_scale(self) -> (Tree, f64) {
+    pub fn into_integer_tree_and_scale(self) -> IntegerCallTree {
         let total = self.total();
         if self.factor.is_some() || total <= 0.0 {
-            return (self.sums, self.factor.unwrap_or(1.0));
+            return IntegerCallTree { tree: self.sums, scale: self.factor.unwrap_or(1.0) };
         }
         let scale = total / TICKS;
         let nodes = (1..).zip(self.sums.iter()).zip(self.units[1..].iter().map(|units| self.to_value(*units)));
@@ -90,20 +91,29 @@ impl WeightedCallTree {
         tree.merge_nodes(
             nodes.map(|((id, (parent, name, _)), value)| (id, parent, name, (value / scale).round() as i64)),
         );
-        (tree, scale)
+        IntegerCallTree { tree, scale }
     }
 }
 
-/// Lays out the result of [`WeightedCallTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
-pub fn tree_to_flame_graph(tree: &Tree, tree_value_scale_factor: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
-    tree_view_to_flame_graph(&tree.view(max_nodes), tree_value_scale_factor)
+/// A weighted call tree whose values are expressed as integer multiples of a common unit.
+#[derive(Debug)]
+pub struct IntegerCallTree {
+    /// The call tree, with integer values.
+    pub tree: Tree,
+    /// Multiply an integer of `tree` by this factor to get its contribution to the rate or average.
+    pub scale: f64,
 }
 
-/// Lays out an already truncated call tree as a flame graph. `scale` is the factor that converts the tree's integers to a rate or an
-/// average.
-pub fn tree_view_to_flame_graph(view: &TreeView<'_>, scale: f64) -> ScaledFlameGraph {
-    let FlameGraph { names, levels, total, max_self } = FlameGraph::new(view);
-    ScaledFlameGraph { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
+/// Lays out the result of [`WeightedCallTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
+pub fn tree_to_flame_graph(tree: &Tree, value_multiplier: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
+    tree_view_to_flame_graph(&tree.view(max_nodes), value_multiplier)
+}
+
+/// Lays out an already truncated call tree as a flame graph. `value_multiplier` is the factor that converts the tree's integers to a rate
+/// or an average.
+pub fn tree_view_to_flame_graph(truncated_tree: &TreeView<'_>, value_multiplier: f64) -> ScaledFlameGraph {
+    let FlameGraph { names, levels, total, max_self } = FlameGraph::new(truncated_tree);
+    ScaledFlameGraph { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale: value_multiplier }
 }
 
 /// Fractional weights, expressed as integer multiples of a common unit.

@@ -24,8 +24,8 @@ const FORM: &str = "multipart/form-data";
 
 /// Returns the format that a request declares in the parameter `format` or, for older clients, in
 /// the content type. `None` if the request declares no known format.
-pub fn format_declared_by_request(format: &str, content_type: &str) -> Option<ProfileFileFormat> {
-    match (ProfileFileFormat::from_name(format), content_type) {
+pub fn format_declared_by_request(format_query_param: &str, fallback_content_type: &str) -> Option<ProfileFileFormat> {
+    match (ProfileFileFormat::from_name(format_query_param), fallback_content_type) {
         (Some(format), _) => Some(format),
         (None, "binary/octet-stream+trie") => Some(ProfileFileFormat::Trie),
         (None, "binary/octet-stream+tree") => Some(ProfileFileFormat::Tree),

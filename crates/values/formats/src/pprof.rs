@@ -44,16 +44,16 @@ pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
 }
 
 /// Whether an `aggregation` setting means that values are averaged over time instead of summed.
-pub fn is_average_aggregation(aggregation: &str) -> bool {
-    ["average", "avg"].iter().any(|word| aggregation.eq_ignore_ascii_case(word))
+pub fn is_average_aggregation(client_aggregation_type: &str) -> bool {
+    ["average", "avg"].iter().any(|word| client_aggregation_type.eq_ignore_ascii_case(word))
 }
 
-/// Derives the `__name__` of a profile from its sample types, for clients that send no name. `message` must be uncompressed.
+/// Derives the `__name__` of a profile from its sample types, for clients that send no name.
 ///
 /// # Errors
 /// If the bytes are not a pprof message. If they are recognised as something else, such as an HTML page, the error says so.
-pub fn derive_profile_name(message: &[u8]) -> Result<String, DecodeError> {
-    Ok(parts(message)?.name(None))
+pub fn derive_profile_name(uncompressed_pprof: &[u8]) -> Result<String, DecodeError> {
+    Ok(parts(uncompressed_pprof)?.name(None))
 }
 
 /// Moves a profile's timestamp from the end of the profiled interval to its start, if `is_late(time_ns, duration_ns)` returns true.

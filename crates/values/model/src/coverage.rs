@@ -86,12 +86,12 @@ impl ConsecutivePushesSummary {
 
     /// Merges `next` into this summary of pushes if possible, and returns whether it did. `next` must not begin before this summary.
     ///
-    /// Both must begin in the same time bucket, such as the same minute if `bucket_width_ms` is 60,000. In addition, `next` must begin at
+    /// Both must begin in the same time bucket, such as the same minute if `time_bucket_ms` is 60,000. In addition, `next` must begin at
     /// most two minutes after this summary ends.
     #[inline]
-    pub fn try_merge_next(&mut self, next: &Self, bucket_width_ms: i64) -> bool {
+    pub fn try_merge_next(&mut self, next: &Self, time_bucket_ms: i64) -> bool {
         let belongs = next.first_ms.abs_diff(self.first_ms)
-            < (bucket_width_ms - self.first_ms.rem_euclid(bucket_width_ms)) as u64
+            < (time_bucket_ms - self.first_ms.rem_euclid(time_bucket_ms)) as u64
             && next.first_ms <= self.end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS);
         if belongs {
             self.last_ms = self.last_ms.max(next.last_ms);
@@ -105,29 +105,29 @@ impl ConsecutivePushesSummary {
 }
 
 /// Sorts summaries of pushes by time, and merges neighbours that begin in the same time bucket and are at most two minutes apart. Time
-/// buckets start at multiples of `bucket_width_ms`.
-pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, bucket_width_ms: i64) {
+/// buckets start at multiples of `time_bucket_ms`.
+pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, time_bucket_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
-    summaries.dedup_by(|next, summary| summary.try_merge_next(next, bucket_width_ms));
+    summaries.dedup_by(|next, summary| summary.try_merge_next(next, time_bucket_ms));
 }
 
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
-pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, push: ConsecutivePushesSummary, bucket_width_ms: i64) {
+pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, single_push: ConsecutivePushesSummary, time_bucket_ms: i64) {
     if !summaries
         .last_mut()
-        .is_some_and(|last| last.first_ms <= push.first_ms && last.try_merge_next(&push, bucket_width_ms))
+        .is_some_and(|last| last.first_ms <= single_push.first_ms && last.try_merge_next(&single_push, time_bucket_ms))
     {
-        summaries.push(push);
+        summaries.push(single_push);
     }
 }
 
 /// Returns the index of the summary that includes the push at `push_time_ms`. The summaries must already be sorted and merged.
 ///
 /// The result is the last summary that begins at or before that time, or 0 if there is no such summary.
-pub fn index_of_summary_containing(summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
-    summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
+pub fn index_of_summary_containing(sorted_summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
+    sorted_summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
 }
 
 /// The sums of one process's sample values, for one combination of group-by label values. There is one sum for each run of consecutive
@@ -215,9 +215,9 @@ impl PushSummaries {
     pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(SummaryIndex, i64)>();
 
     /// Creates an empty result.
-    pub fn new(bucket_width_ms: i64) -> Self {
+    pub fn new(time_bucket_ms: i64) -> Self {
         Self {
-            cell_ms: bucket_width_ms,
+            cell_ms: time_bucket_ms,
             new_sample_labels: SampleLabelNames::default(),
             has_states: false,
             processes: Vec::new(),

@@ -102,26 +102,26 @@ impl FunctionSearchResult {
         self.limit
     }
 
-    /// Whether a function with this name may be added to the search result. A full result rejects names that sort after all those it has. A
-    /// rejection also sets the field `more`, which reports that the result is truncated.
-    pub fn check_room_or_mark_truncated(&mut self, function_name: &str) -> bool {
+    /// Whether a function with this name may be added to the search result. A full result rejects names that sort after all those it has.
+    /// If you skip a matching function for that reason, set the field `more`, which reports that the result is truncated.
+    pub fn has_room_for(&self, function_name: &str) -> bool {
         let is_full = self.functions.len() >= self.limit || self.places > self.places_max;
         let is_beyond =
             is_full && self.functions.last_key_value().is_none_or(|(last, _)| last.as_str() < function_name);
-        self.more |= is_beyond;
         !is_beyond
     }
 
     /// Records that a function occurs in a service. If the search result is then too large, the alphabetically last names are removed.
-    pub fn add(&mut self, name: &str, service: &str, occurrence: FunctionOccurrence) {
-        if !self.check_room_or_mark_truncated(name) {
+    pub fn add(&mut self, function_name: &str, service_name: &str, occurrence: FunctionOccurrence) {
+        if !self.has_room_for(function_name) {
+            self.more = true;
             return;
         }
-        let places = self.functions.entry(name.to_owned()).or_default();
-        match places.get_mut(service) {
+        let places = self.functions.entry(function_name.to_owned()).or_default();
+        match places.get_mut(service_name) {
             Some(known) => known.merge(occurrence),
             None => {
-                places.insert(service.to_owned(), occurrence);
+                places.insert(service_name.to_owned(), occurrence);
                 self.places += 1;
             }
         }

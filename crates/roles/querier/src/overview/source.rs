@@ -77,7 +77,7 @@ fn points_of(totals: &FilteredProfileAggregates) -> Vec<(i64, f64)> {
 }
 
 fn groups_of(totals: &FilteredProfileAggregates, label: &str) -> Vec<LabelGroupRow> {
-    totals.rows_by_label_group(&[label.to_owned()]).into_iter().map(|(_, row)| row).collect()
+    totals.rows_by_label_group(&[label.to_owned()]).into_iter().map(|group| group.row).collect()
 }
 
 fn names_service(matcher: &Matcher) -> bool {

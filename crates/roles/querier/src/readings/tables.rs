@@ -7,7 +7,10 @@ use flamelake_analysis::function_table::{FunctionCostTable, add_service_counts_t
 use flamelake_analysis::reading::{QueryResultCaveat, TimeSteps};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::step_costs::CostsByTimeStep;
+use flamelake_analysis::step_costs::FunctionChartOptions;
 use flamelake_analysis::totals::IncludedSamples;
+use flamelake_analysis::weighted_tree::CallTreeStart;
+use flamelake_analysis::weighted_tree::IntegerCallTree;
 use flamelake_analysis::weighted_tree::tree_to_flame_graph;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::SampleFilter;
@@ -159,14 +162,11 @@ impl<'a> TableReader<'a> {
         if input.has(ProfileReportSection::FunctionSeries) && !listed.is_empty() {
             check_values(listed.len(), "functions", report.timestamps.len())?;
             let (costs, _charge) = self.selection.step_costs(listed, &[], self.steps).await?;
-            report.functions.iter_mut().for_each(|row| {
-                costs.write_time_series_into_row(
-                    row,
-                    &report.series,
-                    input.has(ProfileReportSection::Sums),
-                    steps_per_round,
-                )
-            });
+            let options = FunctionChartOptions {
+                has_sample_sums: input.has(ProfileReportSection::Sums),
+                smoothing_window_steps: steps_per_round,
+            };
+            report.functions.iter_mut().for_each(|row| costs.write_time_series_into_row(row, &report.series, options));
         }
         self.add_services(report, counted).await
     }
@@ -231,7 +231,8 @@ impl<'a> TableReader<'a> {
         let list = move || {
             let callers =
                 focus.as_deref().filter(|_| with_callers).map(|function| tree.callers(function, limits, &total));
-            let callees = with_callees.then(|| tree.callees(focus.as_deref(), limits, &total));
+            let start = focus.as_deref().map_or(CallTreeStart::Root, CallTreeStart::Function);
+            let callees = with_callees.then(|| tree.callees(start, limits, &total));
             (
                 callers.unwrap_or_default(),
                 callees.unwrap_or_default(),
@@ -246,7 +247,7 @@ impl<'a> TableReader<'a> {
                 format!("Only the {} costliest calls are listed; the rest is summed up as \"other\".", limits.rows);
             report.notes.push(QueryResultCaveat::new("rows_left_out", text));
         }
-        if let Some((tree, scale)) = scaled {
+        if let Some(IntegerCallTree { tree, scale }) = scaled {
             let max_nodes = self.checked.max_nodes;
             let charged = ChargedTree::new(tree, max_nodes, 1).await?;
             report.tree = Some(run_blocking(move || tree_to_flame_graph(&charged, scale, max_nodes)).await?);

@@ -81,13 +81,13 @@ pub struct LeakCandidateSnapshots {
 /// The bytes or goroutines that one function holds in one process, added up over the pushes in each ten-minute interval.
 pub type UsageByInterval = BTreeMap<IntervalIndex, f64>;
 
-/// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `push_count`.
+/// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `merged_profile_count`.
 ///
 /// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
 /// innermost function outside the runtime is used.
-pub fn list_leak_candidates(tree: &Tree, push_count: u64) -> Vec<LeakCandidate> {
+pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -> Vec<LeakCandidate> {
     let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!name.starts_with("runtime."));
-    let ranks = Vec::from_iter(tree.names().map(rank));
+    let ranks = Vec::from_iter(merged_profiles.names().map(rank));
     // Walk the call tree, and record two things for each node. `calls` gets the node's parent and function name. `best` gets the function
     // to which the node's value is attributed, and that function's rank. It is the highest-ranking function on the stack: application code
     // ranks highest, and the runtime lowest.
@@ -95,8 +95,8 @@ pub fn list_leak_candidates(tree: &Tree, push_count: u64) -> Vec<LeakCandidate> 
     let mut best = vec![("", 0)];
     let mut own = BTreeMap::<&str, f64>::new();
     let mut values = Vec::new();
-    for (node, (parent, name, value)) in (1..).zip(tree.iter_with_name_ids()) {
-        let site = std::cmp::max_by_key(best[parent as usize], (tree.name_text(name), ranks[name as usize]), |it| it.1);
+    for (node, (parent, name, value)) in (1..).zip(merged_profiles.iter_with_name_ids()) {
+        let site = std::cmp::max_by_key(best[parent as usize], (merged_profiles.name_text(name), ranks[name as usize]), |it| it.1);
         calls.push((parent, name));
         best.push(site);
         if value > 0 {
@@ -104,13 +104,13 @@ pub fn list_leak_candidates(tree: &Tree, push_count: u64) -> Vec<LeakCandidate> 
             values.push((node, value));
         }
     }
-    let stacks = PartialCallTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name_text(name));
+    let stacks = PartialCallTree::new(values, calls.len(), |node| calls[node as usize], |name| merged_profiles.name_text(name));
     let sums = stacks.function_sums(&FunctionSelector::All);
-    let push_count = push_count.max(1) as f64;
+    let merged_profile_count = merged_profile_count.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
         Some(LeakCandidate {
-            own: own.get(name)? / push_count,
-            total: total as f64 / push_count,
+            own: own.get(name)? / merged_profile_count,
+            total: total as f64 / merged_profile_count,
             function: name.to_owned(),
         })
     };
@@ -300,10 +300,10 @@ impl LeakCheckPlan {
     }
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
-    /// `snapshots_per_uptime` has one entry for each entry of the plan's `probes`.
-    pub fn suspect_function_names(&self, snapshots_per_uptime: &[LeakCandidateSnapshots]) -> Vec<String> {
+    /// `snapshots_between_restarts` has one entry for each entry of the plan's `probes`.
+    pub fn suspect_function_names(&self, snapshots_between_restarts: &[LeakCandidateSnapshots]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
-        for LeakCandidateSnapshots { start: early, middle, end: late } in snapshots_per_uptime {
+        for LeakCandidateSnapshots { start: early, middle, end: late } in snapshots_between_restarts {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
             let [early, middle] = [early, middle].map(|sites| {
                 sites.iter().map(|site| (&*site.function, [site.own, site.total])).collect::<HashMap<_, _>>()

@@ -27,30 +27,42 @@ pub struct CallTreeLimits {
     pub rows: usize,
 }
 
+/// Where a list of callees starts.
+#[derive(Clone, Copy, Debug)]
+pub enum CallTreeStart<'a> {
+    /// At the root, so that the whole call tree is listed. Recursive calls are not merged.
+    Root,
+    /// At the function with this name.
+    Function(&'a str),
+}
+
 impl WeightedCallTree {
     /// Lists a function and its callers in preorder, costliest first. The list is empty if the function has no cost.
     pub fn callers(
         &self,
         function: &str,
         limits: CallTreeLimits,
-        total_for_shares: &AggregatedProfileValue,
+        grand_total: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
         let frames = Frames::new(self, Some(function));
         let step = |path: Path, next: &mut Vec<Path>| {
             let caller = frames.parents[path.at as usize];
             next.extend((caller != ROOT_NODE).then_some(Path { at: caller, ..path }));
         };
-        frames.list(function, frames.calls(function), step, limits, total_for_shares)
+        frames.list(function, frames.calls(function), step, limits, grand_total)
     }
 
-    /// Lists a function and its callees in preorder, costliest first. If `function_or_root` is `None`, the whole call tree is listed, and
-    /// recursive calls are not merged. Each row's share is relative to `total_for_shares`.
+    /// Lists a function and its callees in preorder, costliest first. Each row's share is relative to `grand_total`.
     pub fn callees(
         &self,
-        function_or_root: Option<&str>,
+        start: CallTreeStart<'_>,
         limits: CallTreeLimits,
-        total_for_shares: &AggregatedProfileValue,
+        grand_total: &AggregatedProfileValue,
     ) -> Vec<CallerOrCalleeRow> {
+        let function_or_root = match start {
+            CallTreeStart::Root => None,
+            CallTreeStart::Function(function) => Some(function),
+        };
         let frames = Frames::new(self, function_or_root);
         let mut first_child = vec![ROOT_NODE; frames.names.len()];
         let mut next_sibling = vec![ROOT_NODE; frames.names.len()];
@@ -65,7 +77,7 @@ impl WeightedCallTree {
             }
         };
         let starts = function_or_root.map_or_else(|| vec![Path::to(ROOT_NODE)], |function| frames.calls(function));
-        frames.list(function_or_root.unwrap_or("total"), starts, step, limits, total_for_shares)
+        frames.list(function_or_root.unwrap_or("total"), starts, step, limits, grand_total)
     }
 }
 

@@ -37,7 +37,8 @@ fn callers(stacks: &str, function: &str) -> Vec<String> {
 }
 
 fn callees(stacks: &str, function: Option<&str>, limits: CallTreeLimits) -> Vec<String> {
-    lines(&weighted(&[(stacks, 1.0)]).callees(function, limits, &cores(1.0)))
+    let start = function.map_or(CallTreeStart::Root, CallTreeStart::Function);
+    lines(&weighted(&[(stacks, 1.0)]).callees(start, limits, &cores(1.0)))
 }
 
 #[test]
@@ -88,16 +89,16 @@ fn siblings_of_equal_cost_are_sorted_by_name() {
 #[test]
 fn weights_decide_the_order_and_the_widths() {
     let tree = weighted(&[("main;steady 60", 1.0 / 60.0), ("main;scraped 20", 0.1)]);
-    let rows = tree.callees(Some("main"), ALL, &cores(3.0));
+    let rows = tree.callees(CallTreeStart::Function("main"), ALL, &cores(3.0));
     assert_eq!(lines(&rows), ["main 3", " scraped 2", " steady 1"]);
     assert_eq!(rows.iter().map(|row| row.total.sum).collect::<Vec<_>>(), [80, 20, 60]);
-    let (scaled, scale) = tree.into_integer_tree_and_scale();
+    let IntegerCallTree { tree: scaled, scale } = tree.into_integer_tree_and_scale();
     let graph = tree_to_flame_graph(&scaled, scale, Some(2)).flamebearer;
     assert_eq!(graph.names, ["total", "main", "other", "scraped"]);
     for (ticks, expected) in [(graph.num_ticks, 3.0), (graph.levels[2][1], 2.0), (graph.levels[2][5], 1.0)] {
         assert!((ticks as f64 * scale - expected).abs() < 1e-9, "{ticks}");
     }
-    let (sums, scale) = weighted(&[("a 3", 0.5), ("", 9.0), ("a 1, b 2", 0.5)]).into_integer_tree_and_scale();
+    let IntegerCallTree { tree: sums, scale } = weighted(&[("a 3", 0.5), ("", 9.0), ("a 1, b 2", 0.5)]).into_integer_tree_and_scale();
     assert_eq!((sums.total(), scale), (6, 0.5), "equal weights keep the stored sums");
 }
 
@@ -133,7 +134,7 @@ fn tables_are_as_in_the_shared_cases() {
         let tree = weighted(&[(&stacks.join(", "), 1.0)]);
         let total = cores(1.0);
         assert_eq!(totals(tree.callers(&function, ALL, &total)), callers, "{name}");
-        assert_eq!(totals(tree.callees(Some(&function), ALL, &total)), callees, "{name}");
+        assert_eq!(totals(tree.callees(CallTreeStart::Function(&function), ALL, &total)), callees, "{name}");
         for (function, costs) in functions {
             let row = &tree.callers(&function, ALL, &total)[0];
             assert_eq!((row.own.sum, row.total.sum), costs, "{name}: {function}");
@@ -162,7 +163,7 @@ proptest! {
         let mut all = WeightedCallTree::default();
         all.add_tree_with_weight(tree, 1.0);
         prop_assert_eq!(by_path(&all.callers("f", ALL, &cores(1.0))), up);
-        prop_assert_eq!(by_path(&all.callees(Some("f"), ALL, &cores(1.0))), down);
+        prop_assert_eq!(by_path(&all.callees(CallTreeStart::Function("f"), ALL, &cores(1.0))), down);
     }
 }
 
