@@ -1,7 +1,7 @@
 //! Reserves memory in the budget of queries before a result is truncated and rendered. The sizes in this module are estimates.
 
 use flamelake_model::StatusError;
-use flamelake_model::merge::PPROF_MERGE_MEMORY_PER_ENCODED_BYTE;
+use flamelake_model::merge::estimate_pprof_merge_bytes;
 use flamelake_model::tree::Tree;
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::query_memory::{MemoryReservation, run_within_memory_budget};
@@ -73,7 +73,7 @@ pub(crate) fn try_charge_drawing(charge: &mut MemoryReservation, nodes: usize) -
 
 /// Reserves, in the memory budget of queries, what is needed to decode a profile, truncate it and encode it again.
 pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> MemoryReservation {
-    MemoryReservation::reserve(encoded.len() * (1 + PPROF_MERGE_MEMORY_PER_ENCODED_BYTE)).await
+    MemoryReservation::reserve(encoded.len() + estimate_pprof_merge_bytes(encoded.len())).await
 }
 
 /// Reserves the memory for building a response from an encoded pprof profile. The reservation lasts until the response has been sent.

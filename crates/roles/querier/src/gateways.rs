@@ -204,7 +204,7 @@ impl ShardedStoreGatewayClient {
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
         };
-        query.query.lower_pruning_threshold_bytes(|bytes| bytes / calls);
+        query.query.divide_tree_size_limit(calls);
         let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
                 warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from another store-gateway");

@@ -46,7 +46,7 @@ impl AllIngesters {
         let mut shared = request.clone();
         // Ingesters may send back complete call trees up to a total size in bytes that the query sets. Give each ingester an equal share of
         // that size.
-        shared.query.lower_pruning_threshold_bytes(|bytes| bytes / asked.len());
+        shared.query.divide_tree_size_limit(asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
             // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own

@@ -81,7 +81,7 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.lower_pruning_threshold_bytes(|_| bytes_max / 8 * 7);
+        request.query.lower_pruning_threshold_bytes(bytes_max / 8 * 7);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);

@@ -83,9 +83,9 @@ pub(crate) async fn query_function_series(
                 since_pause += values.len();
                 if let Some(fold) = &mut fold {
                     values.sort_unstable_by_key(|(node, _)| *node);
-                    fold.compute_sums(&values);
-                    cells.add_functions(*cell, fold, &*symbols, &series_query.functions);
-                    since_pause += fold.visited_function_name_ids().len();
+                    let by_name_id = fold.compute_sums(&values);
+                    cells.add_functions(*cell, &by_name_id, &*symbols, &series_query.functions);
+                    since_pause += by_name_id.function_name_ids().len();
                 }
                 cells.check_size()?;
                 charge.resize_to_bytes(cells.memory_bytes()).await;

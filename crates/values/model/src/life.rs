@@ -41,10 +41,10 @@ impl fmt::Display for TenantLife {
 /// Tracks the current *life* of each tenant name, as far as this process knows it. A life is one use of the name, from a tenant's creation
 /// to its removal. Removing a tenant immediately starts the next life of its name. Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub struct TenantLives(Arc<RwLock<Known>>);
+pub struct TenantLives(Arc<RwLock<RemovalHistory>>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct RemovalHistory {
     /// For each tenant name that has been removed at least once, how often that has happened.
     later: HashMap<TenantId, LaterLife>,
     is_complete: bool,
@@ -88,7 +88,7 @@ impl TenantLives {
     /// Records how many earlier tenants had this name and were removed.
     pub fn set_life_number(&self, tenant: &TenantId, number: u64) {
         if self.current_life_number(tenant) != number {
-            let Known { later, is_complete } = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let RemovalHistory { later, is_complete } = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
             let life = later.entry(tenant.clone()).or_default();
             *life = LaterLife { number, endings: life.endings + u64::from(*is_complete) };
         }

@@ -31,7 +31,12 @@ pub trait PprofAccumulator: Default {
 
 /// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
 /// of the sum.
-pub const PPROF_MERGE_MEMORY_PER_ENCODED_BYTE: usize = 6;
+const PPROF_MERGE_MEMORY_PER_ENCODED_BYTE: usize = 6;
+
+/// Estimates the bytes of memory that are needed to add an encoded pprof profile to a sum.
+pub fn estimate_pprof_merge_bytes(encoded_profile_bytes: usize) -> usize {
+    encoded_profile_bytes * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
+}
 
 /// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
 #[derive(Debug)]
@@ -111,7 +116,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
         let largest = sizes().max().unwrap_or(0);
         match self.result {
             PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => {
-                sum * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
+                estimate_pprof_merge_bytes(sum)
             }
             PartialResult::FunctionSums(_) => sum,
             // Estimate the extra memory as half the size of all partial results except the largest. The largest becomes the merged result,

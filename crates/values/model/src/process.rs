@@ -15,10 +15,19 @@ use crate::{Labels, label_name};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampleLabelNames(BTreeMap<String, BTreeSet<String>>);
 
+/// The names of the sample labels of one service.
+#[derive(Clone, Copy, Debug)]
+pub struct ServiceSampleLabels<'a> {
+    /// The name of the service.
+    pub service: &'a str,
+    /// The names of the labels that can differ between the samples of one push.
+    pub label_names: &'a BTreeSet<String>,
+}
+
 impl SampleLabelNames {
-    /// Records that `name` is a sample label of the service.
-    pub fn insert(&mut self, service: &str, name: &str) {
-        self.0.entry(service.to_owned()).or_default().insert(name.to_owned());
+    /// Records that `label_name` is a sample label of the service.
+    pub fn insert(&mut self, service: &str, label_name: &str) {
+        self.0.entry(service.to_owned()).or_default().insert(label_name.to_owned());
     }
 
     /// Adds all sample labels of `other`.
@@ -33,14 +42,14 @@ impl SampleLabelNames {
         self.0.is_empty()
     }
 
-    /// Whether `name` is known to be a sample label of the service.
-    pub fn contains(&self, service: &str, name: &str) -> bool {
-        self.0.get(service).is_some_and(|names| names.contains(name))
+    /// Whether `label_name` is known to be a sample label of the service.
+    pub fn contains(&self, service: &str, label_name: &str) -> bool {
+        self.0.get(service).is_some_and(|names| names.contains(label_name))
     }
 
     /// Iterates over the services, each with the names of its sample labels.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &BTreeSet<String>)> {
-        self.0.iter().map(|(service, names)| (service.as_str(), names))
+    pub fn iter(&self) -> impl Iterator<Item = ServiceSampleLabels<'_>> {
+        self.0.iter().map(|(service, label_names)| ServiceSampleLabels { service, label_names })
     }
 
     /// The names that are sample labels of any service.
@@ -78,8 +87,9 @@ pub struct ProcessFilter {
 
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
-    pub fn accepted_time_ranges_ms(&self, series: &Labels) -> &[InclusiveRangeMs] {
-        self.ranges.get(&fingerprint_process(&self.sample_labels.process_labels(series))).map_or(&[], Vec::as_slice)
+    pub fn accepted_time_ranges_ms(&self, series_labels: &Labels) -> &[InclusiveRangeMs] {
+        let fingerprint = fingerprint_process(&self.sample_labels.process_labels(series_labels));
+        self.ranges.get(&fingerprint).map_or(&[], Vec::as_slice)
     }
 }
 

@@ -177,11 +177,18 @@ impl PartialQuery {
     /// Lowers the size in bytes up to which a remote server may send complete call trees. Above that size, it sends only the nodes with the
     /// largest totals.
     ///
-    /// `update` computes the new limit from the current one. The limit is never raised, and queries other than `TreeSet`
-    /// are unchanged.
-    pub fn lower_pruning_threshold_bytes(&mut self, update: impl FnOnce(usize) -> usize) {
+    /// The limit is never raised, and queries other than `TreeSet` are unchanged.
+    pub fn lower_pruning_threshold_bytes(&mut self, bytes_max: usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
-            whole.bytes_max = whole.bytes_max.min(update(whole.bytes_max));
+            whole.bytes_max = whole.bytes_max.min(bytes_max);
+        }
+    }
+
+    /// Divides the size limit for complete call trees equally among the servers that receive this query. `server_count` must not be 0.
+    /// Queries other than `TreeSet` are unchanged.
+    pub fn divide_tree_size_limit(&mut self, server_count: usize) {
+        if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
+            whole.bytes_max /= server_count;
         }
     }
 

@@ -37,6 +37,16 @@ const RECORD: &str = "__record__";
 #[error("{0}")]
 pub struct RecordingRuleError(String);
 
+impl RecordingRuleError {
+    /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time.
+    pub fn average_not_supported(profile_type: &ProfileType) -> Self {
+        invalid(format!(
+            "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
+             use: remove the matcher on {RECORD}"
+        ))
+    }
+}
+
 impl HasErrorCode for RecordingRuleError {
     fn code(&self) -> ErrorCode {
         ErrorCode::InvalidArgument
@@ -105,17 +115,9 @@ impl RecordingRuleAggregation {
         // evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_gauge_profile_type(&profile_type.to_string()) {
-            return Err(Self::cannot_average_error(profile_type));
+            return Err(RecordingRuleError::average_not_supported(profile_type));
         }
         Ok(value)
-    }
-
-    /// Returns the error for a rule that averages a profile type whose values add up over time, such as CPU time.
-    pub fn cannot_average_error(profile_type: &ProfileType) -> RecordingRuleError {
-        invalid(format!(
-            "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
-             use: remove the matcher on {RECORD}"
-        ))
     }
 }
 

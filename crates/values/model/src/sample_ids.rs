@@ -132,8 +132,8 @@ impl CorrelationIdMatcher {
 
     /// Whether the matcher must be tested on each sample of this series. It need not be if the series itself has the label, because that
     /// value applies to all its samples.
-    pub fn needs_per_sample_check(&self, series: &Labels) -> bool {
-        series.get(self.matcher.name()).is_none()
+    pub fn needs_per_sample_check(&self, series_labels: &Labels) -> bool {
+        series_labels.get(self.matcher.name()).is_none()
     }
 
     /// Whether a sample with these ids satisfies the matcher.
@@ -155,8 +155,8 @@ impl CorrelationIdMatcher {
 
 /// Whether a series can have samples that pass the matcher. Use this instead of comparing the series' label directly: span, trace and
 /// profile ids may be stored with the samples and not as labels.
-pub fn may_match_series(matcher: &Matcher, series: &Labels) -> bool {
-    match series.get(matcher.name()) {
+pub fn may_match_series(matcher: &Matcher, series_labels: &Labels) -> bool {
+    match series_labels.get(matcher.name()) {
         Some(value) => matcher.matches_value(value),
         None => matcher.matches_value("") || CorrelationIdMatcher::new(matcher).is_some(),
     }

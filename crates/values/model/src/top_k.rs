@@ -40,7 +40,7 @@ use crate::tree::Tree;
 
 pub use self::call_trie::{CallTrie, CallTrieHash, NameId, NodeId, SelfValue};
 pub use self::common_paths::{CallPathId, CallPathInterner};
-pub use self::function_fold::{SelfAndTotal, SelfAndTotalCalculator};
+pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCalculator};
 pub use self::global::{DiffTopK, FlameGraphTopK, GlobalTopKTree, TopKSearchOutcome};
 pub use self::local::{CallTreeResponse, HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
 pub use self::source_tree::PartialCallTree;
@@ -105,11 +105,11 @@ impl CallTreeSet {
         }
     }
 
-    /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `merge_above_bytes`. If the new tree does not fit, it is
+    /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `unmerged_bytes_max`. If the new tree does not fit, it is
     /// merged by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so
     /// only the trees beyond the limit cost time to merge.
-    pub fn add_or_merge(&mut self, mut tree: PartialCallTree, merge_above_bytes: usize) {
-        let room = merge_above_bytes.saturating_sub(self.bytes);
+    pub fn add_or_merge(&mut self, mut tree: PartialCallTree, unmerged_bytes_max: usize) {
+        let room = unmerged_bytes_max.saturating_sub(self.bytes);
         // Two kinds of tree stay unmerged even if they exceed the memory limit:
         // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
         // - A complete tree from another server, which has already checked that it fits the querier's memory. Such a tree may still be
@@ -150,12 +150,12 @@ impl CallTreeSet {
         }
     }
 
-    /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `merge_above_bytes`. A tree that does not
+    /// Adds all trees of another set. Trees stay unmerged as long as all unmerged trees fit into `unmerged_bytes_max`. A tree that does not
     /// fit is merged by function name.
-    pub fn append(&mut self, other: Self, merge_above_bytes: usize) {
+    pub fn append(&mut self, other: Self, unmerged_bytes_max: usize) {
         self.add_merged_tree(other.merged);
         for tree in other.trees {
-            self.add_or_merge(tree, merge_above_bytes);
+            self.add_or_merge(tree, unmerged_bytes_max);
         }
     }
 

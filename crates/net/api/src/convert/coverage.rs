@@ -13,9 +13,9 @@ use crate::flamelake::query::v1::{partial_result, process_coverage, process_filt
 pub(super) fn encode_sample_labels(labels: &SampleLabelNames) -> Vec<v1::SampleLabels> {
     let services = labels.iter();
     services
-        .map(|(service, names)| v1::SampleLabels {
-            service_name: service.to_owned(),
-            names: names.iter().cloned().collect(),
+        .map(|entry| v1::SampleLabels {
+            service_name: entry.service.to_owned(),
+            names: entry.label_names.iter().cloned().collect(),
         })
         .collect()
 }

@@ -37,7 +37,7 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.lower_pruning_threshold_bytes(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.lower_pruning_threshold_bytes(self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
     }
 

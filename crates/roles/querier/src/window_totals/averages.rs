@@ -10,6 +10,7 @@ use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
+use flamelake_model::recording_rule::RecordingRuleError;
 
 use crate::Querier;
 use crate::selection::{Detail, ResolvedSelection};
@@ -41,7 +42,7 @@ impl Querier {
             return Ok(Vec::new());
         }
         if total.measure != AggregationMethod::Average {
-            return Err(StatusError::from_error_with_code(&RecordingRuleAggregation::cannot_average_error(
+            return Err(StatusError::from_error_with_code(&RecordingRuleError::average_not_supported(
                 &query.profile_type,
             )));
         }

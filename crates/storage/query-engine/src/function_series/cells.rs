@@ -7,7 +7,7 @@ use flamelake_model::function_series::{
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::top_k::SelfAndTotal;
-use flamelake_model::top_k::SelfAndTotalCalculator;
+use flamelake_model::top_k::SelfAndTotalByNameId;
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 
@@ -91,18 +91,18 @@ impl FunctionSeriesBuilder {
         }
     }
 
-    /// Records the self and total value of each selected function, as the calculator `fold` has just computed them. The values belong to
+    /// Records the self and total value of each selected function in `by_name_id`. The values belong to
     /// one time bucket and one combination of `group_by` label values.
     pub(super) fn add_functions(
         &mut self,
         Cell { bucket, group }: Cell,
-        fold: &SelfAndTotalCalculator<'_>,
+        by_name_id: &SelfAndTotalByNameId<'_>,
         symbols: &dyn SymbolSource,
         wanted: &FunctionSelector,
     ) {
-        for &name in fold.visited_function_name_ids() {
+        for &name in by_name_id.function_name_ids() {
             let function = self.function(name, symbols, wanted);
-            let SelfAndTotal { self_value: own, total } = fold.self_and_total_of(name);
+            let SelfAndTotal { self_value: own, total } = by_name_id.self_and_total_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {
                 self.points.entry((group, function)).or_default().push((bucket, (own, total)));
                 self.count += 1;

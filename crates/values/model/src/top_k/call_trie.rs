@@ -124,19 +124,19 @@ impl CallTrie {
         Self { parents, node_names, forks, names: Arc::new(names), id, recursive_calls, is_received: false }
     }
 
-    /// Builds a call trie from a source tree, keeping only the paths that lead to the nodes in `nodes_to_keep`. The ids in `nodes_to_keep`
-    /// are then replaced with the ids in the new trie.
+    /// Builds a call trie from a source tree, keeping only the paths that lead to the nodes in `kept_nodes_to_renumber`. Their ids are
+    /// then replaced with the ids in the new trie. The payload beside each id is not read or changed.
     ///
     /// The node ids of the source tree must be below `source_node_count`. The root must be 0, and parents must come before their children.
-    pub fn from_tree_subset<'a, Value>(
-        nodes_to_keep: &mut [(NodeId, Value)],
+    pub fn from_tree_subset<'a, Payload>(
+        kept_nodes_to_renumber: &mut [(NodeId, Payload)],
         source_node_count: usize,
         parent_and_name_id_of: impl Fn(NodeId) -> (NodeId, NameId),
         text_of_name_id: impl Fn(NameId) -> &'a str,
     ) -> Self {
-        // Compute the size of each subtree, counting only nodes on a path to one of `nodes_to_keep`. Nodes of size 0 are left out.
+        // Compute the size of each subtree, counting only nodes on a path to a kept node. Nodes of size 0 are left out.
         let mut sizes = vec![0_u32; source_node_count.max(1)];
-        nodes_to_keep.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
+        kept_nodes_to_renumber.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
         for node in (1..source_node_count).rev() {
             if sizes[node] > 0 {
                 let parent = parent_and_name_id_of(node as u32).0 as usize;
@@ -175,7 +175,7 @@ impl CallTrie {
             node_names[id as usize] = *name;
             ids[node] = id;
         }
-        nodes_to_keep.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
+        kept_nodes_to_renumber.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
         drop(ids);
         Self::new(&parents, ends, node_names, NameList::new(names, name_ends))
     }

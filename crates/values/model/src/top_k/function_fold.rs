@@ -15,7 +15,7 @@ pub struct SelfAndTotal {
 }
 
 /// Computes the self value and the total of each function from the self values of a call trie's nodes. The calculator can be reused for
-/// many lists of values, and holds the result of the last list. A computation visits only the nodes that have a value, and their ancestors.
+/// many lists of values. A computation visits only the nodes that have a value, and their ancestors.
 #[derive(Debug)]
 pub struct SelfAndTotalCalculator<'a> {
     trie: &'a CallTrie,
@@ -33,9 +33,9 @@ impl<'a> SelfAndTotalCalculator<'a> {
         Self { trie, sums: vec![[0; 2]; names], is_found: vec![false; names], found: Vec::new() }
     }
 
-    /// Computes the sums for `(node, self value)` pairs that are sorted by node, replacing the previous result. A node may occur several
-    /// times.
-    pub fn compute_sums(&mut self, mut values: &[(NodeId, SelfValue)]) {
+    /// Computes the sums for `(node, self value)` pairs that are sorted by node. A node may occur several times.
+    pub fn compute_sums(&mut self, nodes_and_self_values: &[(NodeId, SelfValue)]) -> SelfAndTotalByNameId<'_> {
+        let mut values = nodes_and_self_values;
         let Self { trie, sums, is_found, found } = self;
         for name in found.drain(..) {
             sums[name as usize] = [0; 2];
@@ -76,14 +76,24 @@ impl<'a> SelfAndTotalCalculator<'a> {
             });
             waiting.push((trie.parent_of(first), total));
         }
+        SelfAndTotalByNameId { sums: &self.sums, found: &self.found }
+    }
+}
+
+/// The self value and the total of each function, as computed by a [`SelfAndTotalCalculator`].
+#[derive(Debug)]
+pub struct SelfAndTotalByNameId<'a> {
+    sums: &'a [[i64; 2]],
+    found: &'a [NameId],
+}
+
+impl SelfAndTotalByNameId<'_> {
+    /// Lists the name ids of the functions on the call paths that were summed, in no particular order.
+    pub fn function_name_ids(&self) -> &[NameId] {
+        self.found
     }
 
-    /// Lists the name ids of the functions that occurred in the last [computation](Self::compute_sums), in no particular order.
-    pub fn visited_function_name_ids(&self) -> &[NameId] {
-        &self.found
-    }
-
-    /// Returns the self value and the total of the function with this name id, from the last computation.
+    /// Returns the self value and the total of the function with this name id.
     pub fn self_and_total_of(&self, function_name_id: NameId) -> SelfAndTotal {
         let [self_value, total] = self.sums[function_name_id as usize];
         SelfAndTotal { self_value, total }

@@ -259,8 +259,8 @@ impl PartialCallTree {
 
     fn fold_functions(&self) -> SumsByName {
         let mut fold = SelfAndTotalCalculator::new(&self.trie);
-        fold.compute_sums(&Vec::from_iter(self.node_values()));
-        let sums = (0..self.trie.name_count() as u32).map(|name| fold.self_and_total_of(name));
+        let by_name_id = fold.compute_sums(&Vec::from_iter(self.node_values()));
+        let sums = (0..self.trie.name_count() as u32).map(|name| by_name_id.self_and_total_of(name));
         sums.map(|sum| [sum.self_value, sum.total]).collect()
     }
 

@@ -77,8 +77,10 @@ impl FunctionTrie {
         }
         of_nodes.sort_unstable_by_key(|(node, _)| *node);
         let mut fold = SelfAndTotalCalculator::new(&self.trie);
-        fold.compute_sums(&of_nodes);
-        self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.self_and_total_of(name).total);
+        let by_name_id = fold.compute_sums(&of_nodes);
+        for &(function, name) in &self.names {
+            sums[function as usize][1] = by_name_id.self_and_total_of(name).total;
+        }
         sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()
     }
 }
