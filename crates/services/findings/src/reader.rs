@@ -21,6 +21,7 @@ use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
+use flamelake_model::tree::InputTreeNode;
 use flamelake_model::tree::Tree;
 use flamelake_model::{
     Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
@@ -350,9 +351,10 @@ fn scale(tree: Tree, factor: i64) -> Tree {
         return tree;
     }
     let mut scaled = Tree::new();
-    scaled.merge_nodes(
-        (1..).zip(tree.iter()).map(|(id, (parent, name, value))| (id, parent, name, value.saturating_mul(factor))),
-    );
+    scaled.merge_nodes((1..).zip(tree.iter()).map(|(id, (parent, name, value))| {
+        let self_value = value.saturating_mul(factor);
+        InputTreeNode { id, parent, name, self_value }
+    }));
     scaled
 }
 

@@ -4,6 +4,7 @@
 mod calls;
 
 use flamelake_model::flamegraph::FlameGraph;
+use flamelake_model::tree::InputTreeNode;
 use flamelake_model::tree::{Tree, TreeView};
 
 pub use self::calls::CallTreeLimits;
@@ -88,9 +89,10 @@ impl WeightedCallTree {
         let scale = total / TICKS;
         let nodes = (1..).zip(self.sums.iter()).zip(self.units[1..].iter().map(|units| self.to_value(*units)));
         let mut tree = Tree::new();
-        tree.merge_nodes(
-            nodes.map(|((id, (parent, name, _)), value)| (id, parent, name, (value / scale).round() as i64)),
-        );
+        tree.merge_nodes(nodes.map(|((id, (parent, name, _)), value)| {
+            let self_value = (value / scale).round() as i64;
+            InputTreeNode { id, parent, name, self_value }
+        }));
         IntegerCallTree { tree, scale }
     }
 }

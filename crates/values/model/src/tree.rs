@@ -42,6 +42,19 @@ pub type NewNodeIdsByOldId = Vec<NodeId>;
 /// Index of the virtual root.
 pub const ROOT_NODE: NodeId = 0;
 
+/// A node of a call tree that the caller stores in its own form, as input for [`Tree::merge_nodes`].
+#[derive(Clone, Copy, Debug)]
+pub struct InputTreeNode<'a> {
+    /// The id of the node in the caller's tree.
+    pub id: NodeId,
+    /// The id of the node's parent in the caller's tree. 0 is the virtual root.
+    pub parent: ParentId,
+    /// The name of the node's function.
+    pub name: &'a str,
+    /// The value of the node itself, excluding the values of its descendants.
+    pub self_value: SelfValue,
+}
+
 /// An exact (never truncated) tree of function names.
 #[derive(Clone, Debug)]
 pub struct Tree {
@@ -154,16 +167,15 @@ impl Tree {
         }
     }
 
-    /// Merges nodes `(id, parent, name, value)` that use the caller's own ids. Parent 0 is the virtual root. Each node must come after its
-    /// parent, or it is skipped with its whole subtree.
-    pub fn merge_nodes<'a>(&mut self, nodes: impl Iterator<Item = (NodeId, ParentId, &'a str, SelfValue)>) {
+    /// Merges nodes that use the caller's own ids. Each node must come after its parent, or it is skipped with its whole subtree.
+    pub fn merge_nodes<'a>(&mut self, nodes: impl Iterator<Item = InputTreeNode<'a>>) {
         let mut own = IdMap::default();
         own.set(ROOT_NODE, ROOT_NODE);
-        for (id, parent, name, value) in nodes {
+        for InputTreeNode { id, parent, name, self_value } in nodes {
             let Some(parent) = own.get(parent) else { continue };
             let name = self.names.intern(name);
             let node = self.child(parent, name);
-            self.add_value(node, value);
+            self.add_value(node, self_value);
             own.set(id, node);
         }
     }
@@ -200,12 +212,12 @@ impl Tree {
         }
     }
 
-    /// Merges `other` into this tree. For each node of `other`, it returns the index of the corresponding node in this tree.
-    pub fn merge_and_map_node_ids(&mut self, other: &Self) -> NewNodeIdsByOldId {
+    /// Merges `source` into this tree. For each node of `source`, it returns the index of the corresponding node in this tree.
+    pub fn merge_and_map_node_ids(&mut self, source: &Self) -> NewNodeIdsByOldId {
         let names: Vec<u32> =
-            (0..other.names.len() as u32).map(|name| self.names.intern(other.names.get(name))).collect();
-        let mut own = vec![ROOT_NODE; other.nodes.len()];
-        for (at, node) in other.nodes.iter().enumerate().skip(1) {
+            (0..source.names.len() as u32).map(|name| self.names.intern(source.names.get(name))).collect();
+        let mut own = vec![ROOT_NODE; source.nodes.len()];
+        for (at, node) in source.nodes.iter().enumerate().skip(1) {
             let merged = self.child(own[node.parent as usize], names[node.name as usize]);
             self.add_value(merged, node.value);
             own[at] = merged;

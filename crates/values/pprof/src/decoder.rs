@@ -86,7 +86,7 @@ impl ProfileDecoder {
         Ok(self.stats())
     }
 
-    /// Loads a profile that was converted from another format. `estimated_bytes_max` bounds its estimated size as a pprof message;
+    /// Loads a profile that was converted from another format. `pprof_bytes_max` bounds its estimated size as a pprof message;
     /// 0 = no limit.
     ///
     /// # Errors
@@ -94,12 +94,12 @@ impl ProfileDecoder {
     pub fn load_converted_profile(
         &mut self,
         tables: ProfileTables,
-        estimated_bytes_max: usize,
+        pprof_bytes_max: usize,
     ) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
-        if estimated_bytes_max > 0 && tables.estimated_pprof_bytes() > estimated_bytes_max {
-            return Err(DecodeError::TooLarge { limit: estimated_bytes_max });
+        if pprof_bytes_max > 0 && tables.estimated_pprof_bytes() > pprof_bytes_max {
+            return Err(DecodeError::TooLarge { limit: pprof_bytes_max });
         }
         self.bytes = tables.estimated_pprof_bytes();
         let content_hash = tables.content_hash().to_be_bytes();

@@ -73,7 +73,7 @@ impl StringTable {
     }
 
     /// Total length of all strings in bytes.
-    pub fn text_bytes(&self) -> usize {
+    pub(crate) fn total_len_bytes(&self) -> usize {
         self.text.len()
     }
 }

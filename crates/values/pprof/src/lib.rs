@@ -53,6 +53,7 @@ pub use merge::{
 pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
 pub use split::{SameLabelSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofMerger;
+pub use tables::StringIndex;
 pub use tables::{FunctionId, LineNumber, LocationId, MappingId};
 pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
 pub use truncate::FlameGraphMismatch;

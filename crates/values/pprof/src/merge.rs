@@ -76,9 +76,9 @@ pub struct PprofMetadata {
 }
 
 impl PprofMetadata {
-    /// Creates the profile-level fields for the result of an API query whose time range ends at `end`. API clients expect a fixed sampling
-    /// period, whatever the data says: 1 s for `process_cpu`, 512 KiB for `memory`, and otherwise 1.
-    pub fn for_api_query(profile_type: &ProfileType, end: TimestampMs) -> Self {
+    /// Creates the profile-level fields for the result of an API query whose time range ends at `query_end`. API clients expect a fixed
+    /// sampling period, whatever the data says: 1 s for `process_cpu`, 512 KiB for `memory`, and otherwise 1.
+    pub fn for_api_query(profile_type: &ProfileType, query_end: TimestampMs) -> Self {
         let period = match profile_type.name.as_str() {
             "process_cpu" => 1_000_000_000,
             "memory" => 512 * 1024,
@@ -88,7 +88,7 @@ impl PprofMetadata {
             sample_type: (profile_type.sample_type.clone(), profile_type.sample_unit.clone()),
             period_type: (profile_type.period_type.clone(), profile_type.period_unit.clone()),
             period,
-            time_nanos: end.to_ns().0,
+            time_nanos: query_end.to_ns().0,
             duration_nanos: 0,
         }
     }
@@ -245,11 +245,11 @@ impl PprofBuilder {
     ///
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
-    pub fn intern_label_as_location(&mut self, name: &str, value: &str) -> LocationIndex {
+    pub fn intern_label_as_location(&mut self, label_name: &str, label_value: &str) -> LocationIndex {
         self.intern_function_location(FunctionToIntern {
             name: LABEL_MARKER_FUNCTION_NAME,
-            system_name: value,
-            filename: name,
+            system_name: label_value,
+            filename: label_name,
             start_line: 0,
         })
     }

@@ -12,16 +12,16 @@ use crate::frame::{ProfileFrame, SameLabelSampleRange};
 ///
 /// # Panics
 /// If the group is not from this profile frame, or the column does not exist.
-pub fn series_labels(frame: &ProfileFrame, group: &SameLabelSampleRange, sample_type_index: usize) -> Labels {
-    let text = |at| frame.strings.get(at);
-    let own = group.labels.iter().map(|(name, value)| (text(*name), text(*value)));
+pub fn series_labels(profile: &ProfileFrame, samples: &SameLabelSampleRange, sample_type_index: usize) -> Labels {
+    let text = |at| profile.strings.get(at);
+    let own = samples.labels.iter().map(|(name, value)| (text(*name), text(*value)));
     let mut labels = LabelsBuilder::from_labels(&Labels::from_pairs(own));
-    let column = frame.sample_types[sample_type_index];
+    let column = profile.sample_types[sample_type_index];
     let kind = sanitise_profile_type_part(text(column.kind));
     let unit = sanitise_profile_type_part(text(column.unit));
-    let period_kind = sanitise_profile_type_part(text(frame.period_type.kind));
-    let period_unit = sanitise_profile_type_part(text(frame.period_type.unit));
-    let name = sanitise_profile_type_part(group_name(frame, group));
+    let period_kind = sanitise_profile_type_part(text(profile.period_type.kind));
+    let period_unit = sanitise_profile_type_part(text(profile.period_type.unit));
+    let name = sanitise_profile_type_part(group_name(profile, samples));
     // The label `__states__` lists the sample types that measure a current state, such as memory in use: `inuse_space:inuse_objects`. This
     // series has only one sample type. If the label lists that type, reduce the label to it. Otherwise remove the label.
     if labels
@@ -40,13 +40,13 @@ pub fn series_labels(frame: &ProfileFrame, group: &SameLabelSampleRange, sample_
 ///
 /// # Panics
 /// In the same cases as [`series_labels`].
-pub fn series_fingerprint(frame: &ProfileFrame, group: &SameLabelSampleRange, sample_type_index: usize) -> u128 {
-    let column = frame.sample_types[sample_type_index];
-    let period = frame.period_type;
-    let labels = group.labels.iter().flat_map(|(name, value)| [*name, *value]);
+pub fn series_fingerprint(profile: &ProfileFrame, samples: &SameLabelSampleRange, sample_type_index: usize) -> u128 {
+    let column = profile.sample_types[sample_type_index];
+    let period = profile.period_type;
+    let labels = samples.labels.iter().flat_map(|(name, value)| [*name, *value]);
     let mut texts = Vec::with_capacity(1024);
-    for at in [frame.name, column.kind, column.unit, period.kind, period.unit].into_iter().chain(labels) {
-        texts.extend_from_slice(frame.strings.get(at).as_bytes());
+    for at in [profile.name, column.kind, column.unit, period.kind, period.unit].into_iter().chain(labels) {
+        texts.extend_from_slice(profile.strings.get(at).as_bytes());
         // End each string with 0xff, so that "ab", "c" and "a", "bc" hash differently. This byte never occurs in UTF-8.
         texts.push(0xff);
     }

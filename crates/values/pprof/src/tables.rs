@@ -26,6 +26,8 @@ pub type LocationId = u64;
 pub type FunctionId = u64;
 /// The pprof id of a mapping. Ids start at 1, and 0 means no mapping.
 pub type MappingId = u64;
+/// The index of a string, as returned by [`ProfileTablesBuilder::intern_string`]. The empty string has index 0.
+pub type StringIndex = u32;
 /// A line number in a source file. 0 = unknown.
 pub type LineNumber = i64;
 
@@ -299,7 +301,7 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_string(&mut self, text: &[u8]) -> Result<u32, DecodeError> {
+    pub fn intern_string(&mut self, text: &[u8]) -> Result<StringIndex, DecodeError> {
         if text.is_empty() {
             return Ok(0);
         }
@@ -334,21 +336,25 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_location_by_name_id(&mut self, name: u32, line: LineNumber) -> Result<LocationId, DecodeError> {
-        let NameIds { function, location } = self.frames[name as usize];
+    pub fn intern_location_by_name_id(
+        &mut self,
+        function_name: StringIndex,
+        line: LineNumber,
+    ) -> Result<LocationId, DecodeError> {
+        let NameIds { function, location } = self.frames[function_name as usize];
         if line == 0 && location != 0 {
             return Ok(location);
         }
         let function = match function {
-            0 => self.add_function(FunctionRow { name, ..FunctionRow::default() })?,
+            0 => self.add_function(FunctionRow { name: function_name, ..FunctionRow::default() })?,
             known => known,
         };
         if line == 0 {
             let location = self.add_location(0, 0, std::iter::once((function, line)))?;
-            self.frames[name as usize] = NameIds { function, location };
+            self.frames[function_name as usize] = NameIds { function, location };
             return Ok(location);
         }
-        self.frames[name as usize].function = function;
+        self.frames[function_name as usize].function = function;
         if let Some(location) = self.locations.get(&(function, line)) {
             return Ok(*location);
         }
@@ -443,7 +449,7 @@ impl ProfileTablesBuilder {
         &mut self,
         locations: impl Iterator<Item = LocationId>,
         values: &[i64],
-        labels: impl Iterator<Item = (u32, u32)>,
+        label_keys_and_values: impl Iterator<Item = (StringIndex, StringIndex)>,
     ) -> Result<(), DecodeError> {
         let profile = &mut self.tables.profile;
         let mut sample = RawSample {
@@ -454,7 +460,7 @@ impl ProfileTablesBuilder {
         };
         profile.stack_locations.extend(locations.map(|id| (id as u32).wrapping_sub(1)));
         profile.values.extend_from_slice(values);
-        profile.labels.extend(labels.map(|(key, str)| RawLabel { key, str }));
+        profile.labels.extend(label_keys_and_values.map(|(key, str)| RawLabel { key, str }));
         sample.locations_end = profile.stack_locations.len() as u32;
         sample.values_end = profile.values.len() as u32;
         sample.labels_end = profile.labels.len() as u32;

@@ -38,17 +38,17 @@ pub struct ReencodingRequired;
 /// Returns [`ReencodingRequired`] and leaves the bytes unchanged in these cases:
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
-/// - A location has no function, and `unsymbolised` is [`UnsymbolisedLocations::RequireReencoding`].
+/// - A location has no function, and `unsymbolised_policy` is [`UnsymbolisedLocations::RequireReencoding`].
 pub fn try_append_pprof_metadata(
     encoded: &mut Vec<u8>,
-    unsymbolised: UnsymbolisedLocations,
-    metadata_from_timing: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
+    unsymbolised_policy: UnsymbolisedLocations,
+    build_metadata: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
 ) -> Result<(), ReencodingRequired> {
-    let needs_names = unsymbolised == UnsymbolisedLocations::RequireReencoding;
+    let needs_names = unsymbolised_policy == UnsymbolisedLocations::RequireReencoding;
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
         return Err(ReencodingRequired);
     };
-    let meta = metadata_from_timing(coverage);
+    let meta = build_metadata(coverage);
     let mut fields = Vec::new();
     let mut count = strings;
     put_meta(&mut fields, &meta, |text| {

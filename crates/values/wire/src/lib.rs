@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 /// The JSON body of an error response from the HTTP API.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ServerError")]
 pub struct ServerError {
     /// The code of the Connect protocol, such as `invalid_argument`.
     pub code: String,

@@ -132,6 +132,7 @@ pub struct FunctionSearchParameters {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "FindingParameters")]
 pub struct FindingParameters {
     /// Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`.
     pub state: String,

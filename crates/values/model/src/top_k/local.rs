@@ -89,22 +89,22 @@ pub struct PrunedCallTreeNode {
 
 impl PrunedCallTree {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
-    /// `omitted_total_max` is the largest total that an omitted node may have.
+    /// `omitted_node_total_max` is the largest total that an omitted node may have.
     pub fn new(
         names: Vec<String>,
         nodes: Vec<PrunedCallTreeNode>,
-        omitted_total_max: i64,
+        omitted_node_total_max: i64,
     ) -> Result<Self, StatusError> {
         let is_valid = |(at, node): (usize, &PrunedCallTreeNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
-        if nodes.is_empty() || omitted_total_max < 0 || !nodes.iter().enumerate().all(is_valid) {
+        if nodes.is_empty() || omitted_node_total_max < 0 || !nodes.iter().enumerate().all(is_valid) {
             return Err(StatusError::internal(
                 "internal error: a partial flame graph from another server is malformed",
             ));
         }
-        Ok(Self { names, nodes, bound: omitted_total_max })
+        Ok(Self { names, nodes, bound: omitted_node_total_max })
     }
 
     /// The names that nodes refer to.

@@ -118,8 +118,8 @@ impl PartialCallTree {
     /// Records that the tree's call trie (its paths) belongs to this cache entry, and keeps the entry alive. The cache already counts the
     /// trie's memory, so it no longer counts towards the query's memory limit.
     #[must_use]
-    pub fn with_trie_owned_by_cache(self, entry_to_keep_alive: Arc<dyn Any + Send + Sync>) -> Self {
-        Self { keeper: Some(entry_to_keep_alive), ..self }
+    pub fn with_trie_owned_by_cache(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
+        Self { keeper: Some(cache_entry), ..self }
     }
 
     /// Drops the tree's reference to the cache entry that holds its call trie. Call this before the tree is stored in another cache entry.

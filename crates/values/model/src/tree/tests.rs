@@ -38,7 +38,8 @@ fn merging_is_the_sum_of_paths() {
 #[test]
 fn foreign_nodes_are_merged_by_name() {
     let mut merged = Tree::default();
-    merged.merge_nodes([(5, 0, "a", 0), (7, 5, "b", 3), (9, 8, "lost", 1)].into_iter());
+    let node = |id, parent, name, self_value| InputTreeNode { id, parent, name, self_value };
+    merged.merge_nodes([node(5, 0, "a", 0), node(7, 5, "b", 3), node(9, 8, "lost", 1)].into_iter());
     assert_eq!(merged, tree(&[("a;b", 3)]));
 }
 

@@ -16,11 +16,11 @@ pub struct VarintWriter<'a> {
 }
 
 impl VarintWriter<'_> {
-    /// Runs `write` and appends its varints to `out`.
+    /// Runs `write_varints` and appends its varints to `out`.
     #[inline(always)]
-    pub fn append(out: &mut Vec<u8>, write: impl FnOnce(&mut VarintWriter<'_>)) {
+    pub fn append(out: &mut Vec<u8>, write_varints: impl FnOnce(&mut VarintWriter<'_>)) {
         let mut numbers = VarintWriter { out, buffer: &mut [0; FULL_BYTES + BYTES_MAX], len: 0 };
-        write(&mut numbers);
+        write_varints(&mut numbers);
         numbers.flush();
     }
 

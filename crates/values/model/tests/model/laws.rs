@@ -6,6 +6,7 @@ use flamelake_model::Labels;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::tree::InputTreeNode;
 use flamelake_model::tree::Tree;
 use proptest::prelude::*;
 
@@ -85,7 +86,9 @@ proptest! {
         let tree = tree(&stacks);
         let nodes: Vec<(u32, &str, i64)> = tree.iter().collect();
         let mut by_text = Tree::new();
-        by_text.merge_nodes(nodes.iter().zip(1..).map(|((parent, name, value), id)| (id, *parent, *name, *value)));
+        by_text.merge_nodes(
+            nodes.iter().zip(1..).map(|(&(parent, name, self_value), id)| InputTreeNode { id, parent, name, self_value }),
+        );
         prop_assert_eq!(&by_text, &tree);
         let mut by_number = Tree::new();
         // Use one name id per node and widely spaced node ids, because neither has to be dense.

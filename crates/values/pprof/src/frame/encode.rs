@@ -39,7 +39,7 @@ impl ProfileFrame {
 
     /// Estimates the encoded size, erring on the high side.
     fn bytes_estimate(&self) -> usize {
-        let texts = self.strings.text_bytes() + 2 * self.strings.len();
+        let texts = self.strings.total_len_bytes() + 2 * self.strings.len();
         let symbols = 8 * self.functions.len() + 8 * self.locations.len() + 4 * self.lines.len();
         let stacks = 2 * (self.stack_locations.len() + self.stack_ends.len());
         let samples = 2 * self.sample_stacks.len() + 3 * self.sample_values.len();

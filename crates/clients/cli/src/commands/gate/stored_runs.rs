@@ -16,6 +16,7 @@ use flamelake_client::compare::format_stack_filter_for_comparison;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_model::tree::InputTreeNode;
 use flamelake_model::tree::{ROOT_NODE, Tree};
 
 use crate::commands::push::Push;
@@ -213,7 +214,8 @@ fn to_tree(rows: &[CallerOrCalleeRow]) -> Tree {
         path.truncate(row.depth);
         let parent = path.last().copied().unwrap_or(ROOT_NODE);
         path.push(id);
-        (id, parent, row.function.as_str(), if row.other { row.total.sum } else { row.own.sum })
+        let self_value = if row.other { row.total.sum } else { row.own.sum };
+        InputTreeNode { id, parent, name: row.function.as_str(), self_value }
     });
     let mut tree = Tree::new();
     tree.merge_nodes(nodes);
